@@ -40,8 +40,8 @@ bool has_prefix(const journaled::record_map& newest, const bytes& prefix) {
   return at != newest.end() && starts_with(at->first, prefix);
 }
 
-bool has_prefix(const transaction& t, const bytes& prefix) {
-  cursor at(t, batches);
+bool has_prefix(const transaction& tx, const bytes& prefix) {
+  cursor at(tx, batches);
   return at.seek(prefix) && starts_with(at.key(), prefix);
 }
 
@@ -69,33 +69,33 @@ constexpr std::size_t batch_piece_bytes = 128 * 1024;
 constexpr std::size_t max_recent_bytes = 8 * 1024 * 1024;
 constexpr std::size_t max_recent_batches = 1024;
 
-bytes to_value(bytes_view key, const sealed_batch& x) {
+bytes to_value(bytes_view key, const sealed_batch& sealed) {
   bytes content;
   content.reserve(content_bytes);
-  put_bytes(content, x.content.parent.raw);
-  put_integer(content, static_cast<std::uint32_t>(x.content.operations.size()));
-  put_bytes(content, x.signed_by.raw);
+  put_bytes(content, sealed.content.parent.raw);
+  put_integer(content, static_cast<std::uint32_t>(sealed.content.operations.size()));
+  put_bytes(content, sealed.signed_by.raw);
   auto value = seal_record(batch_kind, key, content);
-  put_compressed(value, batch_kind, key, x.body, batch_piece_bytes);
+  put_compressed(value, batch_kind, key, sealed.body, batch_piece_bytes);
   return value;
 }
 
 stored_batch to_stored(bytes_view key, bytes_view value) {
   if (value.size() < checksum_bytes + content_bytes) fail_damaged(batch_kind, key, "too short");
   field_reader in{open_record(batch_kind, key, value.first(checksum_bytes + content_bytes))};
-  stored_batch x;
-  in.array(x.parent.raw);
-  x.operations = in.integer<std::uint32_t>();
-  in.array(x.signed_by.raw);
+  stored_batch stored;
+  in.array(stored.parent.raw);
+  stored.operations = in.integer<std::uint32_t>();
+  in.array(stored.signed_by.raw);
   const compressed_view body(batch_kind, to_bytes(key),
                              value.subspan(checksum_bytes + content_bytes));
-  x.body = body.read(0, body.size());
-  return x;
+  stored.body = body.read(0, body.size());
+  return stored;
 }
 
 batch_ptr open_stored(bytes_view key, bytes_view value) {
-  auto x = to_stored(key, value);
-  auto opened = open_batch(std::move(x.body), x.signed_by);
+  auto stored = to_stored(key, value);
+  auto opened = open_batch(std::move(stored.body), stored.signed_by);
   if (!opened) fail_damaged(batch_kind, key, opened.error().context);
   if ((*opened)->tip() != tip_of(key))
     fail_damaged(batch_kind, key, "its body is not the one named");
@@ -104,16 +104,16 @@ batch_ptr open_stored(bytes_view key, bytes_view value) {
 
 /// For sending to a peer: the body is checked by its checksums and not decoded.
 batch_ptr undecoded(bytes_view key, bytes_view value) {
-  auto x = to_stored(key, value);
+  auto stored = to_stored(key, value);
   const auto tip = tip_of(key);
   sealed_batch out;
-  out.content.epoch = read_little_endian<std::uint32_t>(x.body.data());
+  out.content.epoch = read_little_endian<std::uint32_t>(stored.body.data());
   out.content.lane = tip.lane;
   out.content.seq = tip.seq;
-  out.content.parent = x.parent;
-  out.body = std::move(x.body);
+  out.content.parent = stored.parent;
+  out.body = std::move(stored.body);
   out.id = tip.batch;
-  out.signed_by = x.signed_by;
+  out.signed_by = stored.signed_by;
   return std::make_shared<const sealed_batch>(std::move(out));
 }
 
@@ -162,11 +162,11 @@ result<void> batch_store::put(std::span<const batch_ptr> added) {
       fresh.push_back(added_batch);
     }
   }));
-  const auto put_with_forks = [&](write_transaction& t) {
+  const auto put_with_forks = [&](write_transaction& tx) {
     for (const auto& [key, value] : values)
-      t.put(batches, key, value);
+      tx.put(batches, key, value);
     for (const auto& place : forked)
-      t.put(forks, place, {});
+      tx.put(forks, place, {});
   };
   TALLYMESH_CHECK(forked.empty() ? records_->add(values) : records_->commit(put_with_forks));
   const std::lock_guard lock(recent_mutex_);
@@ -181,15 +181,15 @@ result<void> batch_store::put(std::span<const batch_ptr> added) {
 result<void> batch_store::replace(std::span<const lane_tip> removed,
                                   std::span<const batch_ptr> added) {
   const std::lock_guard one_at_a_time(writing_);
-  return records_->commit([&](write_transaction& t) {
+  return records_->commit([&](write_transaction& tx) {
     for (const auto& each : removed) {
       take_recent(each);
-      t.erase(batches, key_of(each));
+      tx.erase(batches, key_of(each));
     }
     for (const auto& each : added) {
       const auto place = key_of(batch_place(each->content.lane, each->content.seq));
-      if (has_prefix(t, place)) t.put(forks, place, {});
-      t.put(batches, key_of(each->tip()), to_value(key_of(each->tip()), *each));
+      if (has_prefix(tx, place)) tx.put(forks, place, {});
+      tx.put(batches, key_of(each->tip()), to_value(key_of(each->tip()), *each));
     }
   });
 }
@@ -198,19 +198,19 @@ result<void> batch_store::replace_through(std::span<const lane_tip> cut,
                                           std::span<const batch_ptr> added) {
   TALLYMESH_CHECK(empty_journal());
   const std::lock_guard one_at_a_time(writing_);
-  return records_->commit([&](write_transaction& t) {
+  return records_->commit([&](write_transaction& tx) {
     for (const auto& tip : cut)
       for (const auto in : {batches, forks}) {
         const auto first = key_of(batch_place(tip.lane, 0));
         const auto end = key_of(batch_place(tip.lane, tip.seq + 1));
-        for (cursor at(t, in); at.seek(first) && order_of(at.key(), end) < 0;) {
+        for (cursor at(tx, in); at.seek(first) && order_of(at.key(), end) < 0;) {
           at.erase();
           // The batch stays in the free pages, where no later erasure could find it.
-          t.note_erased();
+          tx.note_erased();
         }
       }
     for (const auto& each : added)
-      t.put(batches, key_of(each->tip()), to_value(key_of(each->tip()), *each));
+      tx.put(batches, key_of(each->tip()), to_value(key_of(each->tip()), *each));
   });
 }
 
@@ -238,8 +238,8 @@ result<bool> batch_store::contains(const lane_tip& tip) const {
     return now.get(key_of(tip)).has_value();
   }));
   if (is_live || chain_ == nullptr) return is_live;
-  return chain_->files().file.read([&](const read_transaction& t) {
-    return segment_with(t, tip.lane, tip.seq).has_value();
+  return chain_->files().file.read([&](const read_transaction& tx) {
+    return segment_with(tx, tip.lane, tip.seq).has_value();
   });
 }
 
@@ -248,12 +248,12 @@ std::optional<std::pair<bytes, bytes>> batch_store::archived_at(const batch_plac
   std::optional<std::pair<bytes, bytes>> found;
   if (chain_ == nullptr || is_in_ledger_view) return found;
   or_fail(archive_read(chain_->files().old)
-              .run(chain_->files().file, [&](const read_transaction& t) {
-                const auto entry = segment_with(t, place.first, place.second);
+              .run(chain_->files().file, [&](const read_transaction& tx) {
+                const auto entry = segment_with(tx, place.first, place.second);
                 if (!entry || (if_held && !entry->has_object())) return;
-                field_reader in{
-                    archive_read::find(t, *entry, archived_batch_key(place.first, place.second))
-                        .value_or(bytes_view())};
+                field_reader in{archive_read::find(
+                                    tx, *entry, archived_batch_key(place.first, place.second))
+                                    .value_or(bytes_view())};
                 lane_tip tip{place.first, place.second, {}};
                 in.array(tip.batch.raw);
                 found = {key_of(tip), to_bytes(in.rest)};
@@ -280,8 +280,8 @@ void batch_store::walk_live(
     node_index lane, std::uint64_t after_seq, std::uint64_t last_seq,
     const std::function<bool(const lane_tip&, bytes_view value)>& visit) const {
   if (after_seq >= last_seq) return;
-  or_fail(env_->read([&](const read_transaction& t) {
-    cursor at(t, batches);
+  or_fail(env_->read([&](const read_transaction& tx) {
+    cursor at(tx, batches);
     for (bool more = at.seek(key_of(batch_place(lane, after_seq + 1))); more; more = at.next())
       if (const auto tip = tip_of(at.key());
           tip.lane != lane || tip.seq > last_seq || !visit(tip, at.value()))
@@ -295,17 +295,17 @@ digest batch_store::parent_of(const lane_tip& tip, bytes_view value) {
 
 void batch_store::prune(std::span<const copied_batch> archived, bool is_erasure) {
   const std::lock_guard one_at_a_time(writing_);
-  or_fail(records_->commit([&](write_transaction& t) {
-    if (is_erasure) t.note_erased();
+  or_fail(records_->commit([&](write_transaction& tx) {
+    if (is_erasure) tx.note_erased();
     for (const auto& [tip, checksum] : archived) {
       const auto key = key_of(tip), place = key_of(batch_place(tip.lane, tip.seq));
-      if (const auto now = t.get(batches, key); now && checksum_of(*now) == checksum)
-        t.erase(batches, key);
-      if (!t.get(forks, place) || has_prefix(t, place)) continue;
-      t.erase(forks, place);
+      if (const auto now = tx.get(batches, key); now && checksum_of(*now) == checksum)
+        tx.erase(batches, key);
+      if (!tx.get(forks, place) || has_prefix(tx, place)) continue;
+      tx.erase(forks, place);
       // The lane has forked here, and only the batch that a block has ordered is archived. No
       // later erasure could find the other one in the free pages.
-      t.note_erased();
+      tx.note_erased();
     }
   }));
 }
@@ -382,10 +382,10 @@ result<std::vector<batch_ptr>> batch_store::all_at(const batch_place& place) con
 
 result<std::vector<batch_place>> batch_store::forks_after(batch_place after,
                                                           std::size_t limit) const {
-  return env_->read([&](const read_transaction& t) {
+  return env_->read([&](const read_transaction& tx) {
     std::vector<batch_place> found;
     const auto start = key_of(batch_place(after.first, after.second + 1));
-    cursor at(t, forks);
+    cursor at(tx, forks);
     for (bool more = at.seek(start); more && found.size() < limit; more = at.next()) {
       field_reader in{at.key()};
       found.push_back({in.integer<node_index>(), in.integer<std::uint64_t>()});
@@ -396,9 +396,9 @@ result<std::vector<batch_place>> batch_store::forks_after(batch_place after,
 
 result<bool> batch_store::has_batch_without_block() const {
   return environment::guarded([&] {
-    const auto gap = or_fail(chain_->files().file.read([](const read_transaction& t) {
-      const auto last = last_of_gap(t);
-      return last == 0 ? std::nullopt : segment_at(t, last);
+    const auto gap = or_fail(chain_->files().file.read([](const read_transaction& tx) {
+      const auto last = last_of_gap(tx);
+      return last == 0 ? std::nullopt : segment_at(tx, last);
     }));
     const auto missing =
         gap ? or_fail(chain_->catalogue.missing_from(gap->first)) : std::nullopt;
@@ -439,12 +439,12 @@ result<std::size_t> batch_store::erase(std::span<const batch_place> places, cons
   if (edited.empty()) return done;
   if (before_writing) TALLYMESH_CHECK(before_writing());
   const std::lock_guard one_at_a_time(writing_);
-  TALLYMESH_CHECK(records_->commit([&](write_transaction& t) {
+  TALLYMESH_CHECK(records_->commit([&](write_transaction& tx) {
     for (const auto& [key, value] : edited) {
       take_recent(tip_of(key));
-      t.put(batches, key, value);
+      tx.put(batches, key, value);
     }
-    t.note_erased();
+    tx.note_erased();
   }));
   return done;
 }
@@ -463,9 +463,9 @@ std::size_t batch_store::used_bytes() const { return env_->used_bytes(); }
 result<std::vector<batch_header>>
 batch_store::headers_after(std::span<const lane_tip> cut) const {
   TALLYMESH_CHECK(empty_journal());
-  return env_->read([&](const read_transaction& t) {
+  return env_->read([&](const read_transaction& tx) {
     std::vector<batch_header> found;
-    cursor at(t, batches);
+    cursor at(tx, batches);
     for (bool more = at.seek({}); more;) {
       const auto tip = tip_of(at.key());
       const auto known = seq_in(cut, tip.lane);

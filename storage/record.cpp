@@ -94,17 +94,19 @@ void fail_damaged(const record_kind& kind, bytes_view key, std::string_view why)
                           + " is damaged: " + std::string(why));
 }
 
-block_record record_of(const sealed_block& x) {
-  return {x.body, x.leader, x.signed_by, {}, {}};
+block_record record_of(const sealed_block& sealed) {
+  return {sealed.body, sealed.leader, sealed.signed_by, {}, {}};
 }
 
-block_ptr open_block_record(const record_kind& kind, bytes_view key, block_record x) {
-  auto opened = open_block(std::move(x.body), x.leader, x.signed_by);
+block_ptr open_block_record(const record_kind& kind, bytes_view key, block_record record) {
+  auto opened = open_block(std::move(record.body), record.leader, record.signed_by);
   if (!opened) fail_damaged(kind, key, opened.error().context);
   return std::move(*opened);
 }
 
-bool has_first_values(const change& x) { return x.previous.height == 0 && x.after; }
+bool has_first_values(const change& row_change) {
+  return row_change.previous.height == 0 && row_change.after;
+}
 
 static void pack_part(encoding_writer& out, const receipt& part) { out(part); }
 

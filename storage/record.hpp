@@ -20,15 +20,15 @@ struct failure {
 // --- keys and other fixed-width fields
 
 template <std::unsigned_integral T>
-void put_integer(bytes& out, T x) {
+void put_integer(bytes& out, T number) {
   for (std::size_t i = sizeof(T); i-- > 0;)
-    out.push_back(static_cast<std::uint8_t>(x >> 8 * i));
+    out.push_back(static_cast<std::uint8_t>(number >> 8 * i));
 }
 /// Seven bits in each byte, the lowest first (LEB128).
-inline void put_varint(bytes& out, std::uint64_t x) {
-  for (; x >= 0x80; x >>= 7)
-    out.push_back(static_cast<std::uint8_t>(x | 0x80));
-  out.push_back(static_cast<std::uint8_t>(x));
+inline void put_varint(bytes& out, std::uint64_t number) {
+  for (; number >= 0x80; number >>= 7)
+    out.push_back(static_cast<std::uint8_t>(number | 0x80));
+  out.push_back(static_cast<std::uint8_t>(number));
 }
 inline void put_bytes(bytes& out, bytes_view part) {
   out.insert(out.end(), part.begin(), part.end());
@@ -47,25 +47,25 @@ struct field_reader {
   }
   template <std::unsigned_integral T>
   T integer() {
-    T x = 0;
+    T number = 0;
     for (const auto byte : take(sizeof(T)))
-      x = static_cast<T>(x << 8 | byte);
-    return x;
+      number = static_cast<T>(number << 8 | byte);
+    return number;
   }
   std::uint64_t varint() {
-    std::uint64_t x = 0;
+    std::uint64_t number = 0;
     for (unsigned shift = 0; shift < 64; shift += 7) {
       const auto byte = integer<std::uint8_t>();
-      x |= std::uint64_t{byte & 0x7Fu} << shift;
-      if (byte < 0x80) return x;
+      number |= std::uint64_t{byte & 0x7Fu} << shift;
+      if (byte < 0x80) return number;
     }
     ok = false;
     return 0;
   }
   template <std::size_t N>
-  void array(std::array<std::uint8_t, N>& x) {
+  void array(std::array<std::uint8_t, N>& out) {
     const auto part = take(N);
-    std::copy(part.begin(), part.end(), x.begin());
+    std::copy(part.begin(), part.end(), out.begin());
   }
 };
 
@@ -102,9 +102,9 @@ bytes_view open_record(const record_kind& kind, bytes_view key, bytes_view value
 /// Decodes the content of a record whose checksum is valid.
 template <class T>
 T decode_record(const record_kind& kind, bytes_view key, bytes_view content) {
-  auto x = decode<T>(content);
-  if (!x) fail_damaged(kind, key, x.error().context);
-  return std::move(*x);
+  auto decoded = decode<T>(content);
+  if (!decoded) fail_damaged(kind, key, decoded.error().context);
+  return std::move(*decoded);
 }
 
 // --- records with an encoding of their own
@@ -124,9 +124,9 @@ struct block_record {
     a(body, leader, signed_by, full_cut, execution, subtrees);
   }
 };
-block_record record_of(const sealed_block& x);
+block_record record_of(const sealed_block& sealed);
 /// Fails with damaged.
-block_ptr open_block_record(const record_kind& kind, bytes_view key, block_record x);
+block_ptr open_block_record(const record_kind& kind, bytes_view key, block_record record);
 
 /// Compresses `content` in pieces of `piece_bytes`, each sealed, so that a part can be read
 /// without the rest.
@@ -158,7 +158,7 @@ private:
 
 /// Whether this is the first change of its key, and its row is not erased. The values that it
 /// stores are the *first values* of the key.
-bool has_first_values(const change& x);
+bool has_first_values(const change& row_change);
 /// Most rows are stored once and never change, so their values would be in the ledger twice: in
 /// the table and in the execution. So the ledger packs such a change with an empty `after`, and
 /// `first_values_reader` takes the values from the table, or from the second change. Segments

@@ -51,12 +51,12 @@ void pass_dump(store_dump& dump, const char* name, const snapshot_reader& read) 
 }
 
 /// Empty before the first batch.
-std::string read_journal(const fs::path& from) {
+std::string read_journal(const fs::path& file) {
   const auto read = [&] {
-    if (!fs::exists(from) || fs::is_empty(from)) return std::string();
+    if (!fs::exists(file) || fs::is_empty(file)) return std::string();
     std::string all(journal::max_entries * journal::page_bytes, '\0');
-    if (!std::ifstream(from, std::ios::binary).read(all.data(), std::ssize(all)))
-      fail(errc::storage, "cannot read " + from.string() + "; start the backup again");
+    if (!std::ifstream(file, std::ios::binary).read(all.data(), std::ssize(all)))
+      fail(errc::storage, "cannot read " + file.string() + "; start the backup again");
     return all;
   };
   // The node may be writing an entry, and we could see a part of it. So we read until two reads

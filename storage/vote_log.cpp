@@ -35,24 +35,24 @@ struct owner_record {
   std::uint64_t starts = 0;
 };
 
-std::optional<owner_record> read_owner(const transaction& t) {
+std::optional<owner_record> read_owner(const transaction& tx) {
   const auto key = as_bytes(owner_key);
-  const auto value = t.get(owners, key);
+  const auto value = tx.get(owners, key);
   if (!value) return std::nullopt;
   field_reader in{open_record(owner_kind, key, *value)};
-  owner_record x;
-  x.node = in.integer<node_index>();
-  x.starts = in.integer<std::uint64_t>();
+  owner_record owner;
+  owner.node = in.integer<node_index>();
+  owner.starts = in.integer<std::uint64_t>();
   if (!in.ok) fail_damaged(owner_kind, key, "too short");
-  return x;
+  return owner;
 }
 
-void write_owner(write_transaction& t, const owner_record& x) {
+void write_owner(write_transaction& tx, const owner_record& owner) {
   const auto key = as_bytes(owner_key);
   bytes content;
-  put_integer(content, x.node);
-  put_integer(content, x.starts);
-  t.put(owners, key, seal_record(owner_kind, key, content));
+  put_integer(content, owner.node);
+  put_integer(content, owner.starts);
+  tx.put(owners, key, seal_record(owner_kind, key, content));
 }
 
 struct stored_record {
@@ -69,39 +69,39 @@ bytes start_key(std::uint32_t epoch, view_number view, entry_kind kind = {}) {
   return key;
 }
 
-stored_record to_stored(std::uint32_t epoch, const vote& x) {
-  auto key = start_key(epoch, x.position, entry_kind::own_vote);
-  put_integer(key, static_cast<std::uint8_t>(x.kind));
-  auto value = seal_record(vote_kind, key, encode(x));
-  return {std::move(key), std::move(value), to_string(x.kind)};
+stored_record to_stored(std::uint32_t epoch, const vote& own_vote) {
+  auto key = start_key(epoch, own_vote.position, entry_kind::own_vote);
+  put_integer(key, static_cast<std::uint8_t>(own_vote.kind));
+  auto value = seal_record(vote_kind, key, encode(own_vote));
+  return {std::move(key), std::move(value), to_string(own_vote.kind)};
 }
 
-stored_record to_stored(std::uint32_t epoch, const own_proposal& x) {
-  auto key = start_key(epoch, x.block->content.view, entry_kind::own_proposal);
-  auto value = seal_record(proposal_kind, key, encode(record_of(*x.block)));
+stored_record to_stored(std::uint32_t epoch, const own_proposal& proposed) {
+  auto key = start_key(epoch, proposed.block->content.view, entry_kind::own_proposal);
+  auto value = seal_record(proposal_kind, key, encode(record_of(*proposed.block)));
   return {std::move(key), std::move(value), "proposal"};
 }
 
-stored_record to_stored(std::uint32_t epoch, const kept_block& x) {
-  auto key = start_key(epoch, x.block->content.view, entry_kind::block);
-  put_bytes(key, x.block->id.raw);
-  auto value = seal_record(kept_block_kind, key, encode(record_of(*x.block)));
+stored_record to_stored(std::uint32_t epoch, const kept_block& kept) {
+  auto key = start_key(epoch, kept.block->content.view, entry_kind::block);
+  put_bytes(key, kept.block->id.raw);
+  auto value = seal_record(kept_block_kind, key, encode(record_of(*kept.block)));
   return {std::move(key), std::move(value), {}};
 }
 
-stored_record to_stored(std::uint32_t epoch, const certificate& x) {
-  auto key = start_key(epoch, x.view, entry_kind::certificate);
-  put_integer(key, static_cast<std::uint8_t>(x.kind));
-  put_bytes(key, x.block.raw);
-  auto value = seal_record(certificate_kind, key, encode(x));
+stored_record to_stored(std::uint32_t epoch, const certificate& certified) {
+  auto key = start_key(epoch, certified.view, entry_kind::certificate);
+  put_integer(key, static_cast<std::uint8_t>(certified.kind));
+  put_bytes(key, certified.block.raw);
+  auto value = seal_record(certificate_kind, key, encode(certified));
   return {std::move(key), std::move(value), {}};
 }
 
-/// `held`: the value that the log has for the key of `x`.
-void check_repetition(const stored_record& x, bytes_view held) {
-  if (x.only_one.empty() || as_text(held) == as_text(x.value)) return;
-  fail(errc::conflict, "vote_log: a second, different " + std::string(x.only_one) + " of "
-                           + view_name(x.key) + " was refused; nothing was stored");
+/// `held`: the value that the log has for the key of `stored`.
+void check_repetition(const stored_record& stored, bytes_view held) {
+  if (stored.only_one.empty() || as_text(held) == as_text(stored.value)) return;
+  fail(errc::conflict, "vote_log: a second, different " + std::string(stored.only_one) + " of "
+                           + view_name(stored.key) + " was refused; nothing was stored");
 }
 
 vote_record to_record(bytes_view key, bytes_view value) {
@@ -128,20 +128,20 @@ vote_record to_record(bytes_view key, bytes_view value) {
   fail_damaged(unknown_kind, key, "its key names no kind");
 }
 
-void erase_before(write_transaction& t, bytes_view end) {
-  cursor at(t, records);
+void erase_before(write_transaction& tx, bytes_view end) {
+  cursor at(tx, records);
   while (at.seek({}) && order_of(at.key(), end) < 0)
     at.erase();
 }
 
 } // namespace
 
-view_number view_of(const vote_record& x) {
+view_number view_of(const vote_record& record) {
   return std::visit(overload{[](const vote& y) { return y.position; },
                              [](const own_proposal& y) { return y.block->content.view; },
                              [](const kept_block& y) { return y.block->content.view; },
                              [](const certificate& y) { return y.view; }},
-                    x);
+                    record);
 }
 
 vote_log::vote_log(std::unique_ptr<environment> env, const std::filesystem::path& directory,
@@ -172,8 +172,8 @@ std::uint32_t vote_log::format() const { return env_->format(); }
 result<std::uint64_t> vote_log::begin(node_index owner, std::uint64_t used) {
   std::uint64_t starts = 0;
   const std::lock_guard lock(writing_);
-  const auto done = records_->commit([&](write_transaction& t) {
-    auto known = read_owner(t).value_or(owner_record{owner, used});
+  const auto done = records_->commit([&](write_transaction& tx) {
+    auto known = read_owner(tx).value_or(owner_record{owner, used});
     if (known.node != owner)
       fail(errc::conflict, env_->where() + " holds the votes of another node, number "
                                + std::to_string(known.node)
@@ -184,7 +184,7 @@ result<std::uint64_t> vote_log::begin(node_index owner, std::uint64_t used) {
                + std::to_string(used) + " of the node, the copy ends with start "
                + std::to_string(known.starts) + ", and the votes since are lost");
     starts = ++known.starts;
-    write_owner(t, known);
+    write_owner(tx, known);
   });
   if (!done) return done.error();
   return starts;
@@ -196,8 +196,8 @@ void vote_log::enter(std::uint32_t epoch) {
 
 result<void> vote_log::forget_later_epochs() {
   const std::lock_guard lock(writing_);
-  return records_->commit([&](write_transaction& t) {
-    cursor at(t, records);
+  return records_->commit([&](write_transaction& tx) {
+    cursor at(tx, records);
     while (at.seek(start_key(epoch_ + 1, 0)))
       at.erase();
   });
@@ -209,15 +209,16 @@ result<void> vote_log::append(std::span<const vote_record> added) {
   journaled::record_map fresh;
   TALLYMESH_CHECK(records_->read([&](const journaled::snapshot& now) {
     for (const auto& each : added) {
-      const auto x = std::visit([&](const auto& y) { return to_stored(epoch_, y); }, each);
-      const auto held = now.get(x.key);
-      check_repetition(x,
-                       held ? *held : bytes_view(fresh.emplace(x.key, x.value).first->second));
+      const auto stored = std::visit([&](const auto& y) { return to_stored(epoch_, y); }, each);
+      const auto held = now.get(stored.key);
+      check_repetition(
+          stored,
+          held ? *held : bytes_view(fresh.emplace(stored.key, stored.value).first->second));
     }
   }));
-  return records_->add(fresh, [&](write_transaction& t) {
+  return records_->add(fresh, [&](write_transaction& tx) {
     if (const auto through = pruned_through_.load(); through > 0)
-      erase_before(t, start_key(epoch_, through + 1));
+      erase_before(tx, start_key(epoch_, through + 1));
   });
 }
 

@@ -28,7 +28,7 @@ namespace tallymesh::storage {
 class environment;
 class journaled;
 
-view_number view_of(const vote_record& x);
+view_number view_of(const vote_record& record);
 
 class vote_log {
 public:

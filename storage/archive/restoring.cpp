@@ -8,26 +8,26 @@ namespace tallymesh::storage {
 using namespace ledger_records;
 
 result<bool> catalogue_store::has_gap() const {
-  return env_->read([](const read_transaction& t) { return last_of_gap(t) > 0; });
+  return env_->read([](const read_transaction& tx) { return last_of_gap(tx) > 0; });
 }
 
 result<std::optional<missing_blocks>> catalogue_store::missing_from(block_height height) const {
-  return env_->read([&](const read_transaction& t) -> std::optional<missing_blocks> {
-    const auto entry = segment_at(t, height);
+  return env_->read([&](const read_transaction& tx) -> std::optional<missing_blocks> {
+    const auto entry = segment_at(tx, height);
     if (!entry || entry->checked_ms != 0) return std::nullopt;
-    while (height <= entry->last && is_live_block(t, height))
+    while (height <= entry->last && is_live_block(tx, height))
       ++height;
     if (height > entry->last) return std::nullopt;
     missing_blocks missing{height, entry->last, entry->cut_before, {}};
     if (height > entry->first) {
-      const auto before = t.get(blocks, part_key(height - 1, block_part::block));
+      const auto before = tx.get(blocks, part_key(height - 1, block_part::block));
       if (!before)
         return std::nullopt; // the caller is ahead of a segment that was damaged again
       missing.cut_before = to_block(height_key(height - 1), *before).full_cut;
     }
     // The root of the log at the end of the segment. Fetched blocks are verified against it
     // (S41.1).
-    const auto edge = log_edge(t, entry->last);
+    const auto edge = log_edge(tx, entry->last);
     missing.log_root = edge.back().second;
     for (auto left = std::next(edge.rbegin()); left != edge.rend(); ++left)
       missing.log_root = proofs::node_hash(left->second, missing.log_root);
@@ -35,21 +35,21 @@ result<std::optional<missing_blocks>> catalogue_store::missing_from(block_height
   });
 }
 
-static bool is_lacking(const transaction& t, block_height height) {
-  return height <= last_incomplete(t) && !is_live_block(t, height)
-         && !segment_at(t, height).value().has_object();
+static bool is_lacking(const transaction& tx, block_height height) {
+  return height <= last_incomplete(tx) && !is_live_block(tx, height)
+         && !segment_at(tx, height).value().has_object();
 }
 
 result<bool> catalogue_store::lacks(block_height height) const {
-  return env_->read([&](const read_transaction& t) { return is_lacking(t, height); });
+  return env_->read([&](const read_transaction& tx) { return is_lacking(tx, height); });
 }
 
 result<std::vector<lane_tip>> catalogue_store::cut_after(block_height height) const {
-  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& tx) {
     if (height == 0) return std::vector<lane_tip>();
-    const auto entry = segment_at(t, height);
-    if (!entry || (entry->last != height && !is_lacking(t, height)))
-      return to_block(height_key(height), block_record_at(t, height, block_part::block))
+    const auto entry = segment_at(tx, height);
+    if (!entry || (entry->last != height && !is_lacking(tx, height)))
+      return to_block(height_key(height), block_record_at(tx, height, block_part::block))
           .full_cut;
     return with_all_lanes(entry->cut, entry->cut.empty() ? 0 : entry->cut.back().lane + 1);
   });

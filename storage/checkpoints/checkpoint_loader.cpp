@@ -20,29 +20,29 @@ bytes progress_key() { return checkpoint_key(0, checkpoint_record::progress); }
 
 /// Makes the checkpoint's block the head of the ledger, and enters all heights up to it as the
 /// gap.
-void load_header(write_transaction& t, const checkpoint_header& header) {
+void load_header(write_transaction& tx, const checkpoint_header& header) {
   const auto height = header.block->content.height;
   const auto key = height_key(height);
   auto record = record_of(*header.block);
   record.full_cut = header.full_cut;
   record.execution = header.execution;
-  t.put(blocks, part_key(height, block_part::block),
-        seal_record(block_kind, key, encode(record)));
-  put_log_edge(t, height, header.log_edge);
+  tx.put(blocks, part_key(height, block_part::block),
+         seal_record(block_kind, key, encode(record)));
+  put_log_edge(tx, height, header.log_edge);
   for (const auto& each : header.usage) {
     bytes node;
     put_integer(node, each.node);
-    t.put(usage, node, seal_record(usage_kind, node, encode(each)));
+    tx.put(usage, node, seal_record(usage_kind, node, encode(each)));
   }
-  put_segment(t, {.first = 1, .last = height, .cut = header.full_cut});
-  put_erased_through(t, height); // the state has nothing that was erased until then
-  put_checkpoint_record(t, checkpoint_key(height, checkpoint_record::header), header);
+  put_segment(tx, {.first = 1, .last = height, .cut = header.full_cut});
+  put_erased_through(tx, height); // the state has nothing that was erased until then
+  put_checkpoint_record(tx, checkpoint_key(height, checkpoint_record::header), header);
 }
 
-void load_rows(write_transaction& t, const checkpoint_rows& run) {
-  auto table = find_table(t, run.table);
-  if (!table) table = new_table(t);
-  cursor at(t, rows);
+void load_rows(write_transaction& tx, const checkpoint_rows& run) {
+  auto table = find_table(tx, run.table);
+  if (!table) table = new_table(tx);
+  cursor at(tx, rows);
   bytes key, content, value;
   for (const auto& each : run.rows) {
     for (auto* buffer : {&key, &content, &value})
@@ -53,22 +53,22 @@ void load_rows(write_transaction& t, const checkpoint_rows& run) {
     put_sealed(value, row_kind, key, content);
     at.append(key, value);
     // S40.4: the peers had only the digest, because a later block has erased the row.
-    if (each.erased) t.put(hidden, key, {});
+    if (each.erased) tx.put(hidden, key, {});
     table->records += exists;
   }
-  t.put(tables, as_bytes(run.table), to_value(as_bytes(run.table), *table));
+  tx.put(tables, as_bytes(run.table), to_value(as_bytes(run.table), *table));
 }
 
-void load_part(write_transaction& t, const checkpoint_part& part) {
+void load_part(write_transaction& tx, const checkpoint_part& part) {
   std::visit(overload{[&](const handover& ended) {
                         const auto key = height_key(ended.height());
-                        t.put(epochs, key, seal_record(handover_kind, key, encode(ended)));
+                        tx.put(epochs, key, seal_record(handover_kind, key, encode(ended)));
                       },
-                      [&](const checkpoint_header& header) { load_header(t, header); },
+                      [&](const checkpoint_header& header) { load_header(tx, header); },
                       [](const batch_ptr&) {},
-                      [&](const checkpoint_rows& run) { load_rows(t, run); },
+                      [&](const checkpoint_rows& run) { load_rows(tx, run); },
                       [&](const checkpoint_operations& run) {
-                        cursor at(t, operations);
+                        cursor at(tx, operations);
                         for (const auto& [key, receipt] : run.receipts) {
                           bytes value;
                           put_place(value, receipt);
@@ -77,7 +77,7 @@ void load_part(write_transaction& t, const checkpoint_part& part) {
                       },
                       [&](const checkpoint_authors& run) {
                         for (std::size_t i = 0; i < run.blocks.size(); ++i)
-                          put_authors(t, run.first + i, run.blocks[i]);
+                          put_authors(tx, run.first + i, run.blocks[i]);
                       }},
              part);
 }
@@ -90,8 +90,8 @@ std::optional<checkpoint_id> checkpoint_loader::begun(const std::filesystem::pat
   if (!exists(data / joining_name, ignored)) return std::nullopt;
   const auto opened = ledger::open(data / joining_name / "ledger", domain);
   if (!opened) return std::nullopt;
-  const auto progress = (*opened)->files().file.read([](const read_transaction& t) {
-    return find_checkpoint_record<join_progress>(t, progress_key());
+  const auto progress = (*opened)->files().file.read([](const read_transaction& tx) {
+    return find_checkpoint_record<join_progress>(tx, progress_key());
   });
   return progress && *progress ? std::optional((*progress)->checkpoint) : std::nullopt;
 }
@@ -114,8 +114,8 @@ checkpoint_loader::open(const std::filesystem::path& data, const signing_domain&
   TALLYMESH_TRY(loader->ledger_,
                 ledger::open(loader->directory_ / "ledger", domain, {}, version));
   TALLYMESH_TRY(loader->progress_,
-                loader->ledger_->files().file.read([&](const read_transaction& t) {
-                  return find_checkpoint_record<join_progress>(t, progress_key())
+                loader->ledger_->files().file.read([&](const read_transaction& tx) {
+                  return find_checkpoint_record<join_progress>(tx, progress_key())
                       .value_or(join_progress{checkpoint, 0, checkpoint.state});
                 }));
   TALLYMESH_CHECK(environment::guarded([&] {
@@ -132,10 +132,10 @@ result<void> checkpoint_loader::add(std::span<const checkpoint_chunk> chunks) {
       TALLYMESH_CHECK(batches_->put({deferred, 1}));
   const join_progress next{progress_.checkpoint, progress_.chunks + chunks.size(),
                            chunks.back().rest};
-  TALLYMESH_CHECK(ledger_->files().file.write([&](write_transaction& t) {
+  TALLYMESH_CHECK(ledger_->files().file.write([&](write_transaction& tx) {
     for (const auto& each : chunks)
-      load_part(t, each.part);
-    put_checkpoint_record(t, progress_key(), next);
+      load_part(tx, each.part);
+    put_checkpoint_record(tx, progress_key(), next);
   }));
   progress_ = next;
   return {};
@@ -143,7 +143,7 @@ result<void> checkpoint_loader::add(std::span<const checkpoint_chunk> chunks) {
 
 result<void> checkpoint_loader::add_entries(std::span<const index_change> entries) {
   return ledger_->files().file.write(
-      [&](write_transaction& t) { put_index_entries(t, entries); });
+      [&](write_transaction& tx) { put_index_entries(tx, entries); });
 }
 
 result<void> checkpoint_loader::finish() {

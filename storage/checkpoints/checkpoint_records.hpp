@@ -19,13 +19,13 @@ inline bytes checkpoint_key(block_height height, checkpoint_record kind,
 }
 
 template <class T>
-void put_checkpoint_record(write_transaction& t, const bytes& key, const T& content) {
-  t.put(checkpoints, key, seal_record(checkpoint_kind, key, encode(content)));
+void put_checkpoint_record(write_transaction& tx, const bytes& key, const T& content) {
+  tx.put(checkpoints, key, seal_record(checkpoint_kind, key, encode(content)));
 }
 
 template <class T>
-std::optional<T> find_checkpoint_record(const transaction& t, const bytes& key) {
-  const auto value = t.get(checkpoints, key);
+std::optional<T> find_checkpoint_record(const transaction& tx, const bytes& key) {
+  const auto value = tx.get(checkpoints, key);
   if (!value) return std::nullopt;
   return decode_record<T>(checkpoint_kind, key, open_record(checkpoint_kind, key, *value));
 }

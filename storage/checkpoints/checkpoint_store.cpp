@@ -33,9 +33,9 @@ static_assert(end_of_parts == std::variant_size_v<checkpoint_part>);
 
 /// Visits up to `step_records` records from `next` on, and moves it behind them. It is none at
 /// the end. `visit` returns false to stop before a record.
-void visit_step(const transaction& t, database in, std::optional<bytes>& next,
+void visit_step(const transaction& tx, database in, std::optional<bytes>& next,
                 const auto& visit) {
-  cursor at(t, in);
+  cursor at(tx, in);
   bool more = at.seek(*next);
   for (std::size_t i = 0; more && i < step_records && visit(at.key(), at.value()); ++i)
     more = at.next();
@@ -44,32 +44,32 @@ void visit_step(const transaction& t, database in, std::optional<bytes>& next,
 
 } // namespace
 
-void ledger_records::put_checkpoint_header(write_transaction& t, const ledger_commit& commit) {
+void ledger_records::put_checkpoint_header(write_transaction& tx, const ledger_commit& commit) {
   const auto height = commit.result->height;
   checkpoint_header header{commit.block, commit.full_cut,  commit.execution, {},
                            {},           commit.id_horizon};
   std::erase_if(header.full_cut, [](const lane_tip& tip) { return tip.seq == 0; });
-  for (const auto& [end, root] : log_edge(t, height))
+  for (const auto& [end, root] : log_edge(tx, height))
     header.log_edge.push_back(root);
-  cursor at(t, usage);
+  cursor at(tx, usage);
   for (bool more = at.seek({}); more; more = at.next())
     header.usage.push_back(decode_record<node_usage>(
         usage_kind, at.key(), open_record(usage_kind, at.key(), at.value())));
-  put_checkpoint_record(t, checkpoint_key(height, checkpoint_record::header), header);
+  put_checkpoint_record(tx, checkpoint_key(height, checkpoint_record::header), header);
 }
 
 // --- reading
 
 result<std::vector<checkpoint_id>> checkpoint_store::list() const {
-  return ledger_.files().file.read([](const read_transaction& t) {
+  return ledger_.files().file.read([](const read_transaction& tx) {
     std::vector<checkpoint_id> found;
-    cursor at(t, checkpoints);
+    cursor at(tx, checkpoints);
     for (block_height next = 0; at.seek(height_key(next));) {
       const auto height = field_reader{at.key()}.integer<block_height>();
       next = height + 1;
-      if (!t.get(checkpoints, checkpoint_key(height, checkpoint_record::header))) continue;
+      if (!tx.get(checkpoints, checkpoint_key(height, checkpoint_record::header))) continue;
       found.push_back(find_checkpoint_record<checkpoint_id>(
-                          t, checkpoint_key(height, checkpoint_record::digest))
+                          tx, checkpoint_key(height, checkpoint_record::digest))
                           .value_or(checkpoint_id{height}));
     }
     return found;
@@ -77,9 +77,9 @@ result<std::vector<checkpoint_id>> checkpoint_store::list() const {
 }
 
 checkpoint_header checkpoint_store::header_of(block_height height) const {
-  return or_fail(ledger_.files().file.read([&](const read_transaction& t) {
+  return or_fail(ledger_.files().file.read([&](const read_transaction& tx) {
     auto header = find_checkpoint_record<checkpoint_header>(
-        t, checkpoint_key(height, checkpoint_record::header));
+        tx, checkpoint_key(height, checkpoint_record::header));
     if (!header) fail(errc::not_found, "no checkpoint has height " + std::to_string(height));
     return std::move(*header);
   }));
@@ -94,14 +94,14 @@ checkpoint_rows checkpoint_store::read_rows(block_height height, chunk_start& ne
     std::vector<checkpoint_row> rows;
     std::optional<bytes> next_key;
   };
-  const auto read_step = [&](const read_transaction& t) {
-    cursor at(t, tables);
+  const auto read_step = [&](const read_transaction& tx) {
+    cursor at(tx, tables);
     if (!at.seek(as_bytes(next.table))) return step();
     step done{table_name_of(at.key()), {}, {}};
-    past_reader past(t, done.table, height);
+    past_reader past(tx, done.table, height);
     std::size_t read_bytes = 0;
     const auto from = done.table == next.table ? bytes_view(next.key) : bytes_view();
-    walk_rows_since(t, done.table, height, {from}, [&](bytes_view key, const stored_row& now) {
+    walk_rows_since(tx, done.table, height, {from}, [&](bytes_view key, const stored_row& now) {
       if (found.rows.size() + done.rows.size() == chunk_rows
           || (read_bytes > 0 && past.exceeds(read_bytes, step_bytes))) {
         done.next_key = to_bytes(key);
@@ -148,7 +148,7 @@ checkpoint_operations checkpoint_store::read_operations(const checkpoint_header&
   };
   while (rest && found.receipts.size() < chunk_operations)
     or_fail(ledger_.files().file.read(
-        [&](const read_transaction& t) { visit_step(t, operations, rest, add); }));
+        [&](const read_transaction& tx) { visit_step(tx, operations, rest, add); }));
   next =
       rest ? chunk_start{.part = operations_part, .key = *rest} : chunk_start{authors_part, 1};
   return found;
@@ -156,11 +156,11 @@ checkpoint_operations checkpoint_store::read_operations(const checkpoint_header&
 
 checkpoint_authors checkpoint_store::read_block_authors(block_height height,
                                                         chunk_start& next) const {
-  return or_fail(ledger_.files().file.read([&](const read_transaction& t) {
+  return or_fail(ledger_.files().file.read([&](const read_transaction& tx) {
     checkpoint_authors found{next.number, {}};
     for (std::size_t size_bytes = 0; next.number <= height && size_bytes < chunk_author_bytes;
          ++next.number) {
-      auto content = read_authors(t, next.number);
+      auto content = read_authors(tx, next.number);
       if (!content) fail_damaged(block_kind, height_key(next.number), "it lacks its authors");
       size_bytes += found.blocks.emplace_back(std::move(*content)).size();
     }
@@ -174,8 +174,8 @@ checkpoint_authors checkpoint_store::read_block_authors(block_height height,
 std::optional<checkpoint_part> checkpoint_store::read_part(block_height height,
                                                            chunk_start& next) const {
   if (next.part == handovers_part) {
-    auto ended = or_fail(ledger_.files().file.read([&](const read_transaction& t) {
-      cursor at(t, epochs);
+    auto ended = or_fail(ledger_.files().file.read([&](const read_transaction& tx) {
+      cursor at(tx, epochs);
       if (!at.seek(height_key(next.number))) return std::optional<handover>();
       return std::optional(decode_record<handover>(
           handover_kind, at.key(), open_record(handover_kind, at.key(), at.value())));
@@ -208,10 +208,10 @@ std::optional<checkpoint_part> checkpoint_store::read_part(block_height height,
 result<checkpoint_chunk> checkpoint_store::chunk(block_height height,
                                                  std::uint64_t number) const {
   return environment::guarded([&] {
-    auto record = or_fail(ledger_.files().file.read([&](const read_transaction& t) {
-      return t.get(checkpoints, checkpoint_key(height, checkpoint_record::digest))
+    auto record = or_fail(ledger_.files().file.read([&](const read_transaction& tx) {
+      return tx.get(checkpoints, checkpoint_key(height, checkpoint_record::digest))
                  ? find_checkpoint_record<chunk_record>(
-                     t, checkpoint_key(height, checkpoint_record::chunk, number))
+                     tx, checkpoint_key(height, checkpoint_record::chunk, number))
                  : std::nullopt;
     }));
     auto part = record ? read_part(height, record->start) : std::nullopt;
@@ -227,23 +227,23 @@ result<checkpoint_chunk> checkpoint_store::chunk(block_height height,
 void checkpoint_store::add_authors(block_height height) {
   std::vector<std::pair<block_height, bytes>> added;
   auto next = hashing_.next_authors;
-  or_fail(ledger_.files().file.read([&](const read_transaction& t) {
-    cursor at(t, blocks);
+  or_fail(ledger_.files().file.read([&](const read_transaction& tx) {
+    cursor at(tx, blocks);
     for (std::size_t read_bytes = 0; read_bytes < step_bytes && next <= height; ++next) {
       if (!at.seek(height_key(next))) fail_damaged(block_kind, height_key(next), "no block");
       next = field_reader{at.key()}.integer<block_height>();
       read_bytes += bytes_of_step;
-      if (next > height || t.get(authors, height_key(next))) continue;
-      const execution_view packed(next, block_record_at(t, next, block_part::execution));
+      if (next > height || tx.get(authors, height_key(next))) continue;
+      const execution_view packed(next, block_record_at(tx, next, block_part::execution));
       read_bytes += packed.encoded_bytes();
       added.emplace_back(next, authors_of(decode_record<execution>(
                                    execution_kind, height_key(next), packed.encoded())));
     }
   }));
   if (!added.empty())
-    or_fail(ledger_.files().file.write([&](write_transaction& t) {
+    or_fail(ledger_.files().file.write([&](write_transaction& tx) {
       for (const auto& [block, content] : added)
-        put_authors(t, block, content);
+        put_authors(tx, block, content);
     }));
   hashing_.next_authors = next;
 }
@@ -256,10 +256,10 @@ void checkpoint_store::add_chunks(block_height height) {
     if (const auto part = read_part(height, next))
       added.push_back({std::move(start), part_digest(*part), {}});
   }
-  or_fail(ledger_.files().file.write([&](write_transaction& t) {
+  or_fail(ledger_.files().file.write([&](write_transaction& tx) {
     for (std::size_t i = 0; i < added.size(); ++i)
       put_checkpoint_record(
-          t, checkpoint_key(height, checkpoint_record::chunk, hashing_.chunks + i), added[i]);
+          tx, checkpoint_key(height, checkpoint_record::chunk, hashing_.chunks + i), added[i]);
   }));
   hashing_.next = std::move(next);
   hashing_.unlinked = hashing_.chunks += added.size();
@@ -270,16 +270,16 @@ void checkpoint_store::add_chunks(block_height height) {
 void checkpoint_store::link_chunks(block_height height) {
   const auto end = hashing_.unlinked - std::min<std::uint64_t>(hashing_.unlinked, step_records);
   digest rest;
-  or_fail(ledger_.files().file.write([&](write_transaction& t) {
+  or_fail(ledger_.files().file.write([&](write_transaction& tx) {
     rest = hashing_.rest;
     for (auto number = hashing_.unlinked; number-- > end;) {
       const auto key = checkpoint_key(height, checkpoint_record::chunk, number);
-      auto record = find_checkpoint_record<chunk_record>(t, key).value();
+      auto record = find_checkpoint_record<chunk_record>(tx, key).value();
       record.rest = std::exchange(rest, chunks_digest(record.part, rest));
-      put_checkpoint_record(t, key, record);
+      put_checkpoint_record(tx, key, record);
     }
     if (end == 0)
-      put_checkpoint_record(t, checkpoint_key(height, checkpoint_record::digest),
+      put_checkpoint_record(tx, checkpoint_key(height, checkpoint_record::digest),
                             checkpoint_id{height, rest, hashing_.chunks});
   }));
   hashing_.rest = rest;
@@ -308,13 +308,13 @@ bool checkpoint_store::prune_checkpoints(block_height oldest) {
   const auto is_old = [&](cursor& at) {
     return at.seek({}) && field_reader{at.key()}.integer<block_height>() < oldest;
   };
-  if (!or_fail(ledger_.files().file.read([&](const read_transaction& t) {
-        cursor at(t, checkpoints);
+  if (!or_fail(ledger_.files().file.read([&](const read_transaction& tx) {
+        cursor at(tx, checkpoints);
         return is_old(at);
       })))
     return true;
-  or_fail(ledger_.files().file.write([&](write_transaction& t) {
-    cursor at(t, checkpoints);
+  or_fail(ledger_.files().file.write([&](write_transaction& tx) {
+    cursor at(tx, checkpoints);
     for (std::size_t i = 0; i < step_records && is_old(at); ++i)
       at.erase();
   }));
@@ -326,15 +326,15 @@ bool checkpoint_store::prune_operations(block_height horizon) {
   if (!next || horizon == 0) return true;
   const auto is_old = [&](bytes_view value) { return field_reader{value}.varint() <= horizon; };
   std::vector<bytes> old;
-  or_fail(ledger_.files().file.read([&](const read_transaction& t) {
-    visit_step(t, operations, next, [&](bytes_view key, bytes_view value) {
+  or_fail(ledger_.files().file.read([&](const read_transaction& tx) {
+    visit_step(tx, operations, next, [&](bytes_view key, bytes_view value) {
       if (is_old(value)) old.push_back(to_bytes(key));
       return true;
     });
   }));
   if (old.empty()) return false;
-  or_fail(ledger_.files().file.write([&](write_transaction& t) {
-    cursor at(t, operations);
+  or_fail(ledger_.files().file.write([&](write_transaction& tx) {
+    cursor at(tx, operations);
     for (const auto& key : old)
       if (at.find(key) && is_old(at.value())) at.erase(); // unless it was reused meanwhile
   }));
@@ -349,12 +349,12 @@ bool checkpoint_store::prune_retired(block_height through) {
   if (!next) return true;
   std::vector<bytes> old;
   std::map<std::uint16_t, block_height> forgotten; // by table
-  or_fail(ledger_.files().file.read([&](const read_transaction& t) {
+  or_fail(ledger_.files().file.read([&](const read_transaction& tx) {
     // A live execution can lack the first values of a row that has retired since, and finds
     // them through the range. So we keep all ranges from the oldest live block on.
-    if (cursor live(t, blocks); live.seek({}))
+    if (cursor live(tx, blocks); live.seek({}))
       through = std::min(through, field_reader{live.key()}.integer<block_height>() - 1);
-    visit_step(t, retired, next, [&](bytes_view key, bytes_view value) {
+    visit_step(tx, retired, next, [&](bytes_view key, bytes_view value) {
       const auto range = to_retired_range(key, value);
       if (!range.is_transient || range.first.height > through) return true;
       old.push_back(to_bytes(key));
@@ -364,10 +364,10 @@ bool checkpoint_store::prune_retired(block_height through) {
     });
   }));
   if (old.empty()) return false;
-  or_fail(ledger_.files().file.write([&](write_transaction& t) {
+  or_fail(ledger_.files().file.write([&](write_transaction& tx) {
     for (const auto& key : old)
-      t.erase(retired, key);
-    cursor at(t, tables);
+      tx.erase(retired, key);
+    cursor at(tx, tables);
     for (bool more = at.seek({}); more; more = at.next()) {
       const auto name = to_bytes(at.key());
       auto record = to_table(name, at.value());

@@ -25,14 +25,15 @@ public:
   void add(const T& value, PutKey put_key) {
     const auto begin = keys_.size();
     put_key(keys_);
-    entry x{{},
-            begin,
-            static_cast<std::uint32_t>(keys_.size() - begin),
-            static_cast<std::uint32_t>(values_.size())};
-    std::memcpy(&x.prefix, &keys_[begin], std::min<std::size_t>(x.size, sizeof x.prefix));
-    for (auto& word : x.prefix)
+    entry added{{},
+                begin,
+                static_cast<std::uint32_t>(keys_.size() - begin),
+                static_cast<std::uint32_t>(values_.size())};
+    std::memcpy(&added.prefix, &keys_[begin],
+                std::min<std::size_t>(added.size, sizeof added.prefix));
+    for (auto& word : added.prefix)
       word = be64toh(word);
-    entries_.push_back(x);
+    entries_.push_back(added);
     values_.push_back(value);
   }
 
@@ -51,7 +52,7 @@ private:
     std::size_t begin;
     std::uint32_t size, value;
   };
-  bytes_view key(const entry& x) const { return {&keys_[x.begin], x.size}; }
+  bytes_view key(const entry& listed) const { return {&keys_[listed.begin], listed.size}; }
   bool is_before(const entry& a, const entry& b) const {
     for (std::size_t i = 0; i < a.prefix.size(); ++i)
       if (a.prefix[i] != b.prefix[i]) return a.prefix[i] < b.prefix[i];
@@ -79,10 +80,10 @@ struct operation_write {
 /// once and written at the end. It keeps pointers into the commits, which must outlive it.
 class appender {
 public:
-  appender(write_transaction& t, const ledger_head& genesis)
-      : t_(t), head_(read_head(t, genesis)) {}
+  appender(write_transaction& tx, const ledger_head& genesis)
+      : t_(tx), head_(read_head(tx, genesis)) {}
 
-  void append(const ledger_commit& x, bytes_view packed);
+  void append(const ledger_commit& commit, bytes_view packed);
   void restore(const ledger_commit& commit, bytes_view packed);
   void collect_entries(std::span<const index_change> entries);
   /// Returns whether it has added a sorted run.
@@ -116,9 +117,10 @@ private:
   std::set<std::pair<std::uint16_t, block_height>> changed_; ///< tables and blocks
 };
 
-[[noreturn]] void refuse(const ledger_commit& x, const std::string& why) {
-  fail(errc::conflict, "ledger: the block of height " + std::to_string(x.block->content.height)
-                           + " " + why + "; nothing was stored");
+[[noreturn]] void refuse(const ledger_commit& commit, const std::string& why) {
+  fail(errc::conflict, "ledger: the block of height "
+                           + std::to_string(commit.block->content.height) + " " + why
+                           + "; nothing was stored");
 }
 
 void appender::check(const ledger_commit& commit) const {
@@ -241,17 +243,17 @@ void appender::put_retired(const execution& result, bool is_restored) {
   }
 }
 
-void appender::append(const ledger_commit& x, bytes_view packed) {
-  check(x);
-  put_block(x, packed);
-  put_mentions(t_, x);
-  put_erasure_orders(t_, x);
-  for (const auto& order : x.erasures)
+void appender::append(const ledger_commit& commit, bytes_view packed) {
+  check(commit);
+  put_block(commit, packed);
+  put_mentions(t_, commit);
+  put_erasure_orders(t_, commit);
+  for (const auto& order : commit.erasures)
     erasures_.push_back(&order);
-  collect(x);
-  put_retired(*x.result, false);
-  if (x.is_checkpoint) put_checkpoint_header(t_, x);
-  head_ = head_of(*x.block, x.full_cut, x.execution);
+  collect(commit);
+  put_retired(*commit.result, false);
+  if (commit.is_checkpoint) put_checkpoint_header(t_, commit);
+  head_ = head_of(*commit.block, commit.full_cut, commit.execution);
 }
 
 /// Stores a fetched block below the head. The present rows and ids already include its effects,
@@ -429,13 +431,13 @@ bool appender::finish(const index_predicate& is_searched) {
 /// Removes the lowest entries of indexes that are being dropped. The steps of the change would
 /// remove them in the order of their rows, which changes a page for each entry. In key order,
 /// many entries share a page, and the steps then find little left to change.
-void shrink_indexes(write_transaction& t, std::span<const index_name> dropped) {
+void shrink_indexes(write_transaction& tx, std::span<const index_name> dropped) {
   std::size_t entries_left = 6'000;
   for (const auto& each : dropped) {
-    const auto table = find_table(t, each.table);
+    const auto table = find_table(tx, each.table);
     if (!table) continue;
     const auto prefix = index_start(table->number, each.slot, {});
-    cursor at(t, indexes);
+    cursor at(tx, indexes);
     for (bool more = at.seek(prefix); more && entries_left > 0 && starts_with(at.key(), prefix);
          more = at.next(), --entries_left)
       at.erase();
@@ -448,18 +450,18 @@ namespace ledger_records {
 
 std::string table_name_of(bytes_view key) { return std::string(as_text(key)); }
 
-bytes to_value(bytes_view name, const table_record& x) {
+bytes to_value(bytes_view name, const table_record& table) {
   bytes content;
-  put_integer(content, x.number);
-  put_integer(content, x.records);
-  put_varint(content, x.retired_height);
-  put_varint(content, x.forgotten_height);
-  put_bytes(content, x.names);
+  put_integer(content, table.number);
+  put_integer(content, table.records);
+  put_varint(content, table.retired_height);
+  put_varint(content, table.forgotten_height);
+  put_bytes(content, table.names);
   return seal_record(table_kind, name, content);
 }
 
-table_record new_table(const transaction& t, std::size_t added) {
-  const auto number = t.entries(tables) + added + 1;
+table_record new_table(const transaction& tx, std::size_t added) {
+  const auto number = tx.entries(tables) + added + 1;
   if (number > UINT16_MAX) fail(errc::too_large, "ledger: more than 65535 tables");
   return {static_cast<std::uint16_t>(number)};
 }
@@ -478,8 +480,8 @@ void put_row(bytes& out, const row_links& links, const std::optional<shared_byte
   put_bytes(out, *row);
 }
 
-void put_index_entries(write_transaction& t, std::span<const index_change> entries) {
-  appender all(t, {});
+void put_index_entries(write_transaction& tx, std::span<const index_change> entries) {
+  appender all(tx, {});
   all.collect_entries(entries);
   all.finish();
 }
@@ -526,10 +528,10 @@ bytes changed_key(std::uint16_t table, block_height height) {
   return key;
 }
 
-ledger_head head_of(const sealed_block& x, std::vector<lane_tip> full_cut,
+ledger_head head_of(const sealed_block& sealed, std::vector<lane_tip> full_cut,
                     const digest& execution) {
-  return {x.content.height,  x.content.view,      x.id,
-          x.content.time_ms, std::move(full_cut), execution};
+  return {sealed.content.height,  sealed.content.view, sealed.id,
+          sealed.content.time_ms, std::move(full_cut), execution};
 }
 
 } // namespace ledger_records
@@ -545,9 +547,9 @@ result<bool> ledger::append(std::span<const ledger_commit> commits,
     TALLYMESH_INVARIANT(each.block && each.result);
     packed.push_back(pack(*each.result));
   }
-  TALLYMESH_CHECK(env_->write([&](write_transaction& t) {
-    shrink_indexes(t, dropped);
-    appender all(t, genesis_);
+  TALLYMESH_CHECK(env_->write([&](write_transaction& tx) {
+    shrink_indexes(tx, dropped);
+    appender all(tx, genesis_);
     for (std::size_t i = 0; i < commits.size(); ++i)
       all.append(commits[i], packed[i]);
     has_added_run = all.finish(is_searched);
@@ -556,34 +558,34 @@ result<bool> ledger::append(std::span<const ledger_commit> commits,
     // append also merges a part of them.
     constexpr std::size_t drained_entries = 4000;
     if (const auto space =
-            has_added_run ? runs::first_without_filters(t, run_pages) : std::nullopt)
-      runs::keyspace_writer(t, *space).drain(drained_entries);
+            has_added_run ? runs::first_without_filters(tx, run_pages) : std::nullopt)
+      runs::keyspace_writer(tx, *space).drain(drained_entries);
   }));
   if (commits.back().handover) TALLYMESH_CHECK(sync());
   return has_added_run;
 }
 
 result<bool> ledger::merge_runs(std::size_t max_entries) {
-  TALLYMESH_TRY(const auto space, env_->read([](const read_transaction& t) {
-    return runs::first_with_runs(t, run_pages);
+  TALLYMESH_TRY(const auto space, env_->read([](const read_transaction& tx) {
+    return runs::first_with_runs(tx, run_pages);
   }));
   if (!space) return false;
   TALLYMESH_CHECK(env_->write(
-      [&](write_transaction& t) { runs::keyspace_writer(t, *space).drain(max_entries); }));
+      [&](write_transaction& tx) { runs::keyspace_writer(tx, *space).drain(max_entries); }));
   return true;
 }
 
 result<std::uint64_t> ledger::unmerged_entries() const {
   return env_->read(
-      [](const read_transaction& t) { return runs::count_entries(t, run_pages); });
+      [](const read_transaction& tx) { return runs::count_entries(tx, run_pages); });
 }
 
 result<void> catalogue_store::restore(std::span<const ledger_commit> commits) {
   std::vector<bytes> packed;
   for (const auto& each : commits)
     packed.push_back(pack(*each.result, first_values::included));
-  return env_->write([&](write_transaction& t) {
-    appender all(t, {});
+  return env_->write([&](write_transaction& tx) {
+    appender all(tx, {});
     for (std::size_t i = 0; i < commits.size(); ++i)
       all.restore(commits[i], packed[i]);
     all.finish();

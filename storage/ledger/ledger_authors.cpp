@@ -17,25 +17,25 @@ constexpr std::size_t authors_piece_bytes = 128 * 1024;
 
 namespace ledger_records {
 
-std::optional<bytes> read_authors(const transaction& t, block_height height) {
+std::optional<bytes> read_authors(const transaction& tx, block_height height) {
   const auto key = height_key(height);
-  const auto value = t.get(authors, key);
+  const auto value = tx.get(authors, key);
   if (!value) return std::nullopt;
   const compressed_view content(authors_kind, key, *value);
   return content.read(0, content.size());
 }
 
-void put_authors(write_transaction& t, block_height height, bytes_view content) {
+void put_authors(write_transaction& tx, block_height height, bytes_view content) {
   const auto key = height_key(height);
   bytes value;
   put_compressed(value, authors_kind, key, content, authors_piece_bytes);
-  t.put(authors, key, value);
+  tx.put(authors, key, value);
 }
 
-std::int64_t time_at(const transaction& t, block_height height) {
-  if (const auto content = read_authors(t, height))
+std::int64_t time_at(const transaction& tx, block_height height) {
+  if (const auto content = read_authors(tx, height))
     return static_cast<std::int64_t>(field_reader{*content}.varint());
-  return execution_view(height, block_record_at(t, height, block_part::execution)).time_ms();
+  return execution_view(height, block_record_at(tx, height, block_part::execution)).time_ms();
 }
 
 authorship author_run::at(std::uint32_t index) const {
@@ -112,11 +112,11 @@ authorship authorship_reader::read(change_place place) {
 
 result<authorship> receipt_store::authorship_of(change_place place) const {
   return env_->read(
-      [&](const read_transaction& t) { return authorship_reader(t).read(place); });
+      [&](const read_transaction& tx) { return authorship_reader(tx).read(place); });
 }
 
 result<std::int64_t> block_store::time_of(block_height height) const {
-  return env_->read([&](const read_transaction& t) { return time_at(t, height); });
+  return env_->read([&](const read_transaction& tx) { return time_at(tx, height); });
 }
 
 } // namespace tallymesh::storage

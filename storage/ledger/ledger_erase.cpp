@@ -17,8 +17,8 @@ namespace {
 constexpr std::string_view through_key = "through", ordered_key = "ordered",
                            restored_key = "restored";
 
-block_height read_erasing_height(const transaction& t, std::string_view key) {
-  const auto value = t.get(erasing, as_bytes(key));
+block_height read_erasing_height(const transaction& tx, std::string_view key) {
+  const auto value = tx.get(erasing, as_bytes(key));
   if (!value) return 0;
   field_reader in{*value};
   const auto height = in.integer<std::uint64_t>();
@@ -34,9 +34,9 @@ bytes unreadable_key(std::string_view table, bytes_view key) {
 }
 
 /// The orders for a key that are not carried out yet, the oldest first.
-std::vector<erase_bound> find_unreadable(const transaction& t, bytes_view key) {
+std::vector<erase_bound> find_unreadable(const transaction& tx, bytes_view key) {
   std::vector<erase_bound> orders;
-  const auto value = t.get(unreadable, key);
+  const auto value = tx.get(unreadable, key);
   for (field_reader in{value ? open_record(unreadable_kind, key, *value) : bytes_view()};
        in.ok && !in.rest.empty();) {
     orders.push_back({in.integer<std::uint64_t>(), in.integer<std::uint32_t>()});
@@ -49,8 +49,9 @@ std::vector<erase_bound> find_unreadable(const transaction& t, bytes_view key) {
   return orders;
 }
 
-void put_unreadable(write_transaction& t, bytes_view key, std::span<const erase_bound> orders) {
-  if (orders.empty()) return void(t.erase(unreadable, key));
+void put_unreadable(write_transaction& tx, bytes_view key,
+                    std::span<const erase_bound> orders) {
+  if (orders.empty()) return void(tx.erase(unreadable, key));
   bytes content;
   for (const auto& [height, position, reach] : orders) {
     put_integer(content, height);
@@ -59,7 +60,7 @@ void put_unreadable(write_transaction& t, bytes_view key, std::span<const erase_
     put_integer(content, static_cast<std::uint32_t>(encoded.size()));
     put_bytes(content, encoded);
   }
-  t.put(unreadable, key, seal_record(unreadable_kind, key, content));
+  tx.put(unreadable, key, seal_record(unreadable_kind, key, content));
 }
 
 bool is_within(const receipt& executed, const erase_bound& through) {
@@ -67,18 +68,18 @@ bool is_within(const receipt& executed, const erase_bound& through) {
          <= std::pair(through.height, through.position);
 }
 
-bool is_unreadable(const transaction& t, change_place place, const change& change) {
+bool is_unreadable(const transaction& tx, change_place place, const change& change) {
   return std::ranges::any_of(
-      find_unreadable(t, unreadable_key(change.table, change.key)),
+      find_unreadable(tx, unreadable_key(change.table, change.key)),
       [&](const erase_bound& order) { return order.covers(place, change); });
 }
 
 /// Whether the erasure of a row that the operation has read was ordered since.
-bool has_unreadable_source(const transaction& t, const receipt& executed) {
+bool has_unreadable_source(const transaction& tx, const receipt& executed) {
   for (const auto source : sources_of_result(executed.events)) {
-    cursor at(t, unreadable); // its keys have the form of sources
+    cursor at(tx, unreadable); // its keys have the form of sources
     for (bool more = at.seek(source); more && starts_with(at.key(), source); more = at.next())
-      if (is_within(executed, find_unreadable(t, at.key()).back())) return true;
+      if (is_within(executed, find_unreadable(tx, at.key()).back())) return true;
   }
   return false;
 }
@@ -101,10 +102,10 @@ void append_source_keys(const receipt& executed, std::vector<bytes>& keys) {
   }
 }
 
-bytes mention_key(const mention& x) {
-  auto key = x.subject;
-  put_integer(key, x.lane);
-  put_integer(key, x.seq);
+bytes mention_key(const mention& entry) {
+  auto key = entry.subject;
+  put_integer(key, entry.lane);
+  put_integer(key, entry.seq);
   return key;
 }
 
@@ -124,7 +125,7 @@ struct ledger_edits {
 /// erased part has the digests of what it has lost.
 class execution_editor {
 public:
-  execution_editor(const transaction& t, ledger_edits& out) : t_(t), out_(out) {}
+  execution_editor(const transaction& tx, ledger_edits& out) : t_(tx), out_(out) {}
 
   /// False if the node lacks the block.
   bool can_load(block_height height) {
@@ -207,10 +208,10 @@ private:
   bool has_changed_ = false;
 };
 
-receipt& receipt_of(execution& x, std::uint32_t position) {
-  const auto at = std::ranges::lower_bound(x.receipts, position, {}, &receipt::position);
-  if (at == x.receipts.end() || at->position != position)
-    fail_damaged(execution_kind, height_key(x.height),
+receipt& receipt_of(execution& executed, std::uint32_t position) {
+  const auto at = std::ranges::lower_bound(executed.receipts, position, {}, &receipt::position);
+  if (at == executed.receipts.end() || at->position != position)
+    fail_damaged(execution_kind, height_key(executed.height),
                  "a change without the receipt of its operation");
   return *at;
 }
@@ -221,9 +222,9 @@ constexpr std::uint32_t any_change = UINT32_MAX;
 /// S41.4: only a change leads to the one before it. So below a block that the node lacks, each
 /// block that has changed the table must be searched. Returns the next one; height 0 if there
 /// is none.
-change_place search_before(const transaction& t, std::string_view table, block_height height) {
-  const auto number = find_table(t, table).value().number;
-  cursor at(t, changed);
+change_place search_before(const transaction& tx, std::string_view table, block_height height) {
+  const auto number = find_table(tx, table).value().number;
+  cursor at(tx, changed);
   if (!at.seek_before(changed_key(number, height))
       || !starts_with(at.key(), row_key(number, {})))
     return {};
@@ -239,13 +240,13 @@ std::optional<change_place> change_in(execution_editor& block, const history_cur
 
 /// Where the walk through a row's history begins; height 0 if there is nothing to search. The
 /// row need not exist, because an order can name any key below the floor of a table (S42.5).
-change_place last_change(const transaction& t, const history_cursor& row) {
-  const auto table = find_table(t, row.table);
+change_place last_change(const transaction& tx, const history_cursor& row) {
+  const auto table = find_table(tx, row.table);
   change_place last;
   if (!table) return last;
-  unless_lacking([&] { last = any_row(t, *table, row.key).last; });
+  unless_lacking([&] { last = any_row(tx, *table, row.key).last; });
   // It may have retired in a block that the node lacks.
-  return last.height != 0 ? last : search_before(t, row.table, last_incomplete(t) + 1);
+  return last.height != 0 ? last : search_before(tx, row.table, last_incomplete(tx) + 1);
 }
 
 /// Erases the change at `place` if the order covers it. Returns the place of the previous
@@ -266,22 +267,22 @@ change_place erase_change(execution_editor& now, const history_cursor& row, chan
 /// Follows the histories of all rows backwards at once. `pending` has the next change of each
 /// row, the newest first, so each block is loaded and packed only once. It stops between two
 /// blocks, and returns what is pending as the cursors for the next call.
-erased_page erase_changes(const transaction& t, std::span<const history_cursor> histories,
+erased_page erase_changes(const transaction& tx, std::span<const history_cursor> histories,
                           std::size_t max_bytes, ledger_edits& edited) {
   std::multimap<change_place, const history_cursor*, std::greater<>> pending;
   for (const auto& row : histories)
-    if (const auto next = row.next.height == 0 ? last_change(t, row) : row.next;
+    if (const auto next = row.next.height == 0 ? last_change(tx, row) : row.next;
         next.height != 0)
       pending.emplace(next, &row);
   erased_page page;
-  execution_editor now(t, edited);
+  execution_editor now(tx, edited);
   while (!pending.empty()) {
     const auto [place, row] = *pending.begin();
     if (place.height != now.height() && now.has_loaded(max_bytes)) break;
     pending.erase(pending.begin());
     const auto found = now.can_load(place.height) ? change_in(now, *row, place) : std::nullopt;
     const auto previous = found ? erase_change(now, *row, *found, page)
-                                : search_before(t, row->table, place.height);
+                                : search_before(tx, row->table, place.height);
     const auto& reach = row->through.reach;
     if (previous.height != 0 && (!reach.is_earlier_key || previous >= reach.identity))
       pending.emplace(previous, row);
@@ -296,7 +297,7 @@ erased_page erase_changes(const transaction& t, std::span<const history_cursor> 
 /// Conceals the results of operations that have read the rows or their tables before the order,
 /// because a result can repeat erased values. It needs no cursor: the keys that lead to these
 /// results are removed with each step. Returns false if there were none left.
-bool conceal_results(const transaction& t, std::span<const history_cursor> rows_read,
+bool conceal_results(const transaction& tx, std::span<const history_cursor> rows_read,
                      std::size_t max_bytes, ledger_edits& edited) {
   constexpr std::size_t max_results = 10'000;
   std::map<bytes, erase_bound> last_orders; // by prefix
@@ -308,7 +309,7 @@ bool conceal_results(const transaction& t, std::span<const history_cursor> rows_
         last = row.through;
     }
   std::multimap<std::pair<block_height, std::uint32_t>, bytes> pending;
-  cursor at(t, mentions);
+  cursor at(tx, mentions);
   for (const auto& [prefix, through] : last_orders)
     for (bool more = at.seek(prefix);
          more && starts_with(at.key(), prefix) && pending.size() < max_results;
@@ -318,7 +319,7 @@ bool conceal_results(const transaction& t, std::span<const history_cursor> rows_
       if (place > std::pair(through.height, through.position)) break;
       pending.emplace(place, to_bytes(at.key()));
     }
-  execution_editor now(t, edited);
+  execution_editor now(tx, edited);
   for (auto& [place, key] : pending) {
     if (place.first != now.height() && now.has_loaded(max_bytes)) break;
     edited.source_keys.push_back(std::move(key));
@@ -332,36 +333,36 @@ bool conceal_results(const transaction& t, std::span<const history_cursor> rows_
 
 namespace ledger_records {
 
-void put_mentions(write_transaction& t, const ledger_commit& commit) {
+void put_mentions(write_transaction& tx, const ledger_commit& commit) {
   for (const auto& each : commit.mentions)
-    t.put(mentions, mention_key(each), {});
+    tx.put(mentions, mention_key(each), {});
   std::vector<bytes> source_keys;
   for (const auto& each : commit.result->receipts)
     append_source_keys(each, source_keys);
   for (const auto& key : source_keys)
-    t.put(mentions, key, {});
+    tx.put(mentions, key, {});
 }
 
-void put_erased_through(write_transaction& t, block_height height) {
-  t.put(erasing, as_bytes(through_key), height_key(height));
+void put_erased_through(write_transaction& tx, block_height height) {
+  tx.put(erasing, as_bytes(through_key), height_key(height));
 }
 
-void note_restored(write_transaction& t, block_height height) {
-  const auto lowest = read_erasing_height(t, restored_key);
+void note_restored(write_transaction& tx, block_height height) {
+  const auto lowest = read_erasing_height(tx, restored_key);
   if (lowest == 0 || height < lowest)
-    t.put(erasing, as_bytes(restored_key), height_key(height));
+    tx.put(erasing, as_bytes(restored_key), height_key(height));
 }
 
-void put_erasure_orders(write_transaction& t, const ledger_commit& commit) {
+void put_erasure_orders(write_transaction& tx, const ledger_commit& commit) {
   for (const auto& each : commit.erasures) {
     const auto key = unreadable_key(each.table, each.key);
     auto orders = each.through.covers_earlier_orders() ? std::vector<erase_bound>()
-                                                       : find_unreadable(t, key);
+                                                       : find_unreadable(tx, key);
     orders.push_back(each.through);
-    put_unreadable(t, key, orders);
+    put_unreadable(tx, key, orders);
   }
   if (!commit.erasures.empty())
-    t.put(erasing, as_bytes(ordered_key), height_key(commit.result->height));
+    tx.put(erasing, as_bytes(ordered_key), height_key(commit.result->height));
 }
 
 change readable_execution::change_at(std::uint32_t index) const {
@@ -402,13 +403,13 @@ receipt readable_execution::readable(receipt stored) const {
   return stored;
 }
 
-void remove_unreadable(const transaction& t, execution& stored) {
-  if (t.entries(unreadable) == 0) return;
+void remove_unreadable(const transaction& tx, execution& stored) {
+  if (tx.entries(unreadable) == 0) return;
   for (auto& each : stored.receipts)
-    if (has_unreadable_source(t, each)) conceal_result(each.events);
+    if (has_unreadable_source(tx, each)) conceal_result(each.events);
   for (std::uint32_t index = 0; index < stored.changes.size(); ++index) {
     auto& each = stored.changes[index];
-    if (!is_unreadable(t, {stored.height, index}, each)) continue;
+    if (!is_unreadable(tx, {stored.height, index}, each)) continue;
     erase_rows(each);
     erase_events(receipt_of(stored, each.position));
   }
@@ -425,90 +426,90 @@ result<erased_page> erasure_store::erase_histories(std::span<const history_curso
   // appends never change a stored execution. An archived one becomes live again, until the
   // archiver has written its segment anew.
   ledger_edits edited;
-  TALLYMESH_TRY(auto page, archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
+  TALLYMESH_TRY(auto page, archive_read(*archive_).run(*env_, [&](const read_transaction& tx) {
     edited = {};
-    if (!conceal_results(t, histories, max_bytes, edited))
-      return erase_changes(t, histories, max_bytes, edited);
+    if (!conceal_results(tx, histories, max_bytes, edited))
+      return erase_changes(tx, histories, max_bytes, edited);
     return erased_page{{}, !edited.executions.empty(), {histories.begin(), histories.end()}};
   }));
   if (edited.executions.empty() && edited.source_keys.empty()) return page;
-  TALLYMESH_CHECK(env_->write([&](write_transaction& t) {
+  TALLYMESH_CHECK(env_->write([&](write_transaction& tx) {
     for (const auto& key : edited.source_keys)
-      t.erase(mentions, key);
+      tx.erase(mentions, key);
     for (const auto& [height, packed] : edited.executions)
-      t.put(blocks, part_key(height, block_part::execution), packed);
-    t.note_erased();
+      tx.put(blocks, part_key(height, block_part::execution), packed);
+    tx.note_erased();
   }));
   return page;
 }
 
 result<block_height> erasure_store::erased_through() const {
   return env_->read(
-      [](const read_transaction& t) { return read_erasing_height(t, through_key); });
+      [](const read_transaction& tx) { return read_erasing_height(tx, through_key); });
 }
 
 result<void> erasure_store::set_erased_through(block_height height,
                                                std::span<const history_cursor> erased) {
-  return env_->write([&](write_transaction& t) {
-    put_erased_through(t, height);
+  return env_->write([&](write_transaction& tx) {
+    put_erased_through(tx, height);
     // With an archive, a rewrite is due even if no execution was edited. A segment can have
     // been written with first values that were already erased, while free pages still have
     // them.
-    if (!erased.empty() && archived_height(t) > 0) t.note_erased();
+    if (!erased.empty() && archived_height(tx) > 0) tx.note_erased();
     for (const auto& each : erased) {
       const auto key = unreadable_key(each.table, each.key);
-      auto orders = find_unreadable(t, key);
+      auto orders = find_unreadable(tx, key);
       if (std::erase_if(orders,
                         [&](const erase_bound& order) { return order.height <= height; })
           > 0)
-        put_unreadable(t, key, orders);
+        put_unreadable(tx, key, orders);
     }
   });
 }
 
 result<bool> erasure_store::has_fetched_blocks() const {
   return env_->read(
-      [](const read_transaction& t) { return read_erasing_height(t, restored_key) > 0; });
+      [](const read_transaction& tx) { return read_erasing_height(tx, restored_key) > 0; });
 }
 
 result<void> erasure_store::repeat_erasures() {
-  return env_->write([&](write_transaction& t) {
-    if (const auto first = read_erasing_height(t, restored_key); first > 0)
-      put_erased_through(t, std::min(read_erasing_height(t, through_key), first - 1));
-    t.erase(erasing, as_bytes(restored_key));
+  return env_->write([&](write_transaction& tx) {
+    if (const auto first = read_erasing_height(tx, restored_key); first > 0)
+      put_erased_through(tx, std::min(read_erasing_height(tx, through_key), first - 1));
+    tx.erase(erasing, as_bytes(restored_key));
   });
 }
 
 result<block_height> erasure_store::unreadable_through() const {
-  return env_->read([](const read_transaction& t) {
-    return std::max(read_erasing_height(t, ordered_key), read_erasing_height(t, through_key));
+  return env_->read([](const read_transaction& tx) {
+    return std::max(read_erasing_height(tx, ordered_key), read_erasing_height(tx, through_key));
   });
 }
 
 result<std::uint64_t> erasure_store::rows_to_erase() const {
-  return env_->read([](const read_transaction& t) { return t.entries(unreadable); });
+  return env_->read([](const read_transaction& tx) { return tx.entries(unreadable); });
 }
 
 result<void> erasure_store::remove_mentions(std::span<const mention> unwanted) {
-  TALLYMESH_TRY(const bool has_any, env_->read([&](const read_transaction& t) {
+  TALLYMESH_TRY(const bool has_any, env_->read([&](const read_transaction& tx) {
     return std::ranges::any_of(unwanted, [&](const mention& each) {
-      return t.get(mentions, mention_key(each)).has_value();
+      return tx.get(mentions, mention_key(each)).has_value();
     });
   }));
   if (!has_any) return {};
-  return env_->write([&](write_transaction& t) {
+  return env_->write([&](write_transaction& tx) {
     for (const auto& each : unwanted)
-      t.erase(mentions, mention_key(each));
-    t.note_erased();
+      tx.erase(mentions, mention_key(each));
+    tx.note_erased();
   });
 }
 
 result<std::vector<mention>> erasure_store::mentions_after(const mention& after,
                                                            std::size_t limit) const {
-  return env_->read([&](const read_transaction& t) {
+  return env_->read([&](const read_transaction& tx) {
     std::vector<mention> found;
     const auto start = mention_key({after.subject, after.lane, after.seq + 1});
-    cursor at(t, mentions);
+    cursor at(tx, mentions);
     for (bool more = at.seek(start);
          more && found.size() < limit && starts_with(at.key(), after.subject);
          more = at.next()) {
@@ -522,7 +523,7 @@ result<std::vector<mention>> erasure_store::mentions_after(const mention& after,
 }
 
 result<bool> erasure_store::hides_rows() const {
-  return env_->read([&](const read_transaction& t) { return t.entries(hidden) > 0; });
+  return env_->read([&](const read_transaction& tx) { return tx.entries(hidden) > 0; });
 }
 
 result<std::unique_ptr<rewrite>> ledger::begin_rewrite(std::optional<mesh_version> version) {

@@ -13,17 +13,17 @@ using namespace ledger_records;
 
 namespace ledger_records {
 
-std::optional<bytes_view> find_block_record(const transaction& t, block_height height,
+std::optional<bytes_view> find_block_record(const transaction& tx, block_height height,
                                             block_part part) {
   const auto key = part_key(height, part);
   for (const auto in : {blocks, kept})
-    if (const auto value = t.get(in, key)) return value;
-  const auto entry = segment_at(t, height);
-  return entry ? archive_read::find(t, *entry, archived_block_key(key)) : std::nullopt;
+    if (const auto value = tx.get(in, key)) return value;
+  const auto entry = segment_at(tx, height);
+  return entry ? archive_read::find(tx, *entry, archived_block_key(key)) : std::nullopt;
 }
 
-bytes_view block_record_at(const transaction& t, block_height height, block_part part) {
-  if (const auto value = find_block_record(t, height, part)) return *value;
+bytes_view block_record_at(const transaction& tx, block_height height, block_part part) {
+  if (const auto value = find_block_record(tx, height, part)) return *value;
   fail(errc::not_found,
        "ledger: there is no block of height " + std::to_string(height) + " here");
 }
@@ -37,43 +37,43 @@ bytes above(bytes prefix) {
 
 table_record to_table(bytes_view name, bytes_view value) {
   field_reader in{open_record(table_kind, name, value)};
-  table_record x;
-  x.number = in.integer<std::uint16_t>();
-  x.records = in.integer<std::uint64_t>();
-  x.retired_height = in.varint();
-  x.forgotten_height = in.varint();
-  x.names = to_bytes(in.rest);
+  table_record table;
+  table.number = in.integer<std::uint16_t>();
+  table.records = in.integer<std::uint64_t>();
+  table.retired_height = in.varint();
+  table.forgotten_height = in.varint();
+  table.names = to_bytes(in.rest);
   if (!in.ok) fail_damaged(table_kind, name, "too short");
-  return x;
+  return table;
 }
 
-std::optional<table_record> find_table(const transaction& t, std::string_view name) {
+std::optional<table_record> find_table(const transaction& tx, std::string_view name) {
   if (name.empty() || name.size() > 2 * limits::max_name_bytes + 1) return std::nullopt;
-  const auto value = t.get(tables, as_bytes(name));
+  const auto value = tx.get(tables, as_bytes(name));
   if (!value) return std::nullopt;
   return to_table(as_bytes(name), *value);
 }
 
 row_links to_row_links(bytes_view key, bytes_view value) {
   field_reader in{open_record(row_kind, key, value)};
-  row_links x;
-  for (auto* place : {&x.last, &x.created, &x.second})
+  row_links links;
+  for (auto* place : {&links.last, &links.created, &links.second})
     *place = take_place(in);
   const auto form_and_count = in.integer<std::uint8_t>();
   if (!in.ok) fail_damaged(row_kind, key, "too short");
-  x.form = static_cast<row_form>(form_and_count % (1U << row_form_bits));
-  x.change_count = form_and_count >> row_form_bits;
-  x.content = in.rest;
-  return x;
+  links.form = static_cast<row_form>(form_and_count % (1U << row_form_bits));
+  links.change_count = form_and_count >> row_form_bits;
+  links.content = in.rest;
+  return links;
 }
 
 static stored_row to_row(const table_record& table, bytes_view key, const row_links& links) {
-  stored_row x{{}, links.last, links.created};
-  if (links.form == row_form::encoded) x.row.emplace(links.content);
-  if (links.form == row_form::compact) x.row = expand_row(links.content, table.names);
-  if (links.form != row_form::none && !x.row)
+  stored_row row{{}, links.last, links.created};
+  if (links.form == row_form::encoded) row.row.emplace(links.content);
+  if (links.form == row_form::compact) row.row = expand_row(links.content, table.names);
+  if (links.form != row_form::none && !row.row)
     fail_damaged(row_kind, key, "its form is not one of a row");
-  return x;
+  return row;
 }
 
 stored_row to_row(const table_record& table, bytes_view key, bytes_view value) {
@@ -148,16 +148,16 @@ void first_values_reader::complete_from_second(change& packed, change_place plac
   packed.after_erased = second.before_erased;
 }
 
-execution unpack(const transaction& t, block_height height, const execution_view& packed) {
+execution unpack(const transaction& tx, block_height height, const execution_view& packed) {
   auto whole = decode_record<execution>(execution_kind, height_key(height), packed.encoded());
-  first_values_reader(t).complete(whole.changes);
+  first_values_reader(tx).complete(whole.changes);
   return whole;
 }
 
-execution stored_execution(const transaction& t, block_height height) {
+execution stored_execution(const transaction& tx, block_height height) {
   const auto key = height_key(height);
-  const auto expected = to_block(key, block_record_at(t, height, block_part::block)).execution;
-  auto found = unpack(t, height, {height, block_record_at(t, height, block_part::execution)});
+  const auto expected = to_block(key, block_record_at(tx, height, block_part::block)).execution;
+  auto found = unpack(tx, height, {height, block_record_at(tx, height, block_part::execution)});
   if (execution_digest(found) != expected)
     fail_damaged(execution_kind, key, "it does not match its digest");
   return found;
@@ -166,51 +166,52 @@ execution stored_execution(const transaction& t, block_height height) {
 stored_block to_block(bytes_view key, bytes_view value) {
   auto record =
       decode_record<block_record>(block_kind, key, open_record(block_kind, key, value));
-  stored_block x;
+  stored_block stored;
   if (!record.full_cut.empty())
-    x.full_cut = with_all_lanes(record.full_cut, record.full_cut.back().lane + 1);
-  x.execution = record.execution;
-  x.block = open_block_record(block_kind, key, std::move(record));
-  return x;
+    stored.full_cut = with_all_lanes(record.full_cut, record.full_cut.back().lane + 1);
+  stored.execution = record.execution;
+  stored.block = open_block_record(block_kind, key, std::move(record));
+  return stored;
 }
 
-ledger_head read_head(const transaction& t, const ledger_head& genesis) {
-  cursor at(t, blocks);
+ledger_head read_head(const transaction& tx, const ledger_head& genesis) {
+  cursor at(tx, blocks);
   if (!at.last()) return genesis;
-  auto x = to_block(height_key(field_reader{at.key()}.integer<block_height>()), at.value());
-  return head_of(*x.block, std::move(x.full_cut), x.execution);
+  auto stored =
+      to_block(height_key(field_reader{at.key()}.integer<block_height>()), at.value());
+  return head_of(*stored.block, std::move(stored.full_cut), stored.execution);
 }
 
 } // namespace ledger_records
 
 namespace {
 
-stored_block read_block(const transaction& t, block_height height) {
-  return to_block(height_key(height), block_record_at(t, height, block_part::block));
+stored_block read_block(const transaction& tx, block_height height) {
+  return to_block(height_key(height), block_record_at(tx, height, block_part::block));
 }
 
-std::optional<certificate> read_finalization(const transaction& t, block_height height) {
+std::optional<certificate> read_finalization(const transaction& tx, block_height height) {
   const auto key = height_key(height);
   // The last block of the gap is that of the checkpoint. The node has it and must be able to
   // read it, but it came without a finalization. A search in the archive would fail for the
   // gap.
-  const auto value = height == last_of_gap(t)
-                         ? t.get(blocks, part_key(height, block_part::finalization))
-                         : find_block_record(t, height, block_part::finalization);
+  const auto value = height == last_of_gap(tx)
+                         ? tx.get(blocks, part_key(height, block_part::finalization))
+                         : find_block_record(tx, height, block_part::finalization);
   if (!value) return std::nullopt;
   return decode_record<certificate>(finalization_kind, key,
                                     open_record(finalization_kind, key, *value));
 }
 
-readable_execution view_execution(const transaction& t, block_height height) {
-  return {t, height, block_record_at(t, height, block_part::execution)};
+readable_execution view_execution(const transaction& tx, block_height height) {
+  return {tx, height, block_record_at(tx, height, block_part::execution)};
 }
 
 constexpr block_height no_height = UINT64_MAX;
 
 /// Of the first closing block at or above `from`.
-block_height next_closing_height(const transaction& t, block_height from) {
-  cursor at(t, epochs);
+block_height next_closing_height(const transaction& tx, block_height from) {
+  cursor at(tx, epochs);
   return at.seek(height_key(from)) ? field_reader{at.key()}.integer<std::uint64_t>()
                                    : no_height;
 }
@@ -220,17 +221,17 @@ handover to_handover(bytes_view key, bytes_view value) {
 }
 
 /// The last height of a range: see `block_store::range`.
-block_height end_of_range(const transaction& t, block_height from, std::size_t max_blocks,
+block_height end_of_range(const transaction& tx, block_height from, std::size_t max_blocks,
                           std::size_t max_bytes) {
-  const auto closing = next_closing_height(t, from);
+  const auto closing = next_closing_height(tx, from);
   auto end = no_height;
   std::size_t taken = 0;
   for (auto height = from; height <= closing; ++height) {
-    const auto record = find_block_record(t, height, block_part::block);
+    const auto record = find_block_record(tx, height, block_part::block);
     if (!record) break;
     taken += record->size();
     if (end != no_height && (taken > max_bytes || height - from >= max_blocks)) break;
-    if (height == closing || find_block_record(t, height, block_part::finalization))
+    if (height == closing || find_block_record(tx, height, block_part::finalization))
       end = height;
   }
   if (end == no_height)
@@ -239,8 +240,9 @@ block_height end_of_range(const transaction& t, block_height from, std::size_t m
   return end;
 }
 
-std::size_t bytes_of(const change& x) {
-  return x.key.size() + (x.before ? x.before->size() : 0) + (x.after ? x.after->size() : 0);
+std::size_t bytes_of(const change& row_change) {
+  return row_change.key.size() + (row_change.before ? row_change.before->size() : 0)
+         + (row_change.after ? row_change.after->size() : 0);
 }
 
 /// The row of an index entry.
@@ -261,19 +263,19 @@ index_entry to_index_entry(bytes_view key, bytes_view value) {
   const auto names = key.subspan(index_prefix_bytes);
   if (!in.ok || stored > names.size())
     fail(errc::damaged, "ledger: the index record of key " + to_hex(key) + " is damaged");
-  index_entry x;
-  put_bytes(x.index_key, names.first(stored));
-  put_bytes(x.index_key, in.rest);
-  put_bytes(x.row_key, names.subspan(stored));
-  return x;
+  index_entry entry;
+  put_bytes(entry.index_key, names.first(stored));
+  put_bytes(entry.index_key, in.rest);
+  put_bytes(entry.row_key, names.subspan(stored));
+  return entry;
 }
 
 /// The receipt to which a record in `operations` refers.
-receipt receipt_named(const transaction& t, bytes_view key, bytes_view value) {
+receipt receipt_named(const transaction& tx, bytes_view key, bytes_view value) {
   field_reader in{value};
   const auto [height, index] = take_place(in);
   if (!in.ok) fail_damaged(operation_kind, key, "too short");
-  const auto all = view_execution(t, height);
+  const auto all = view_execution(tx, height);
   if (index >= all.count(part_kind::receipt))
     fail_damaged(operation_kind, key, "it names no receipt");
   auto found = all.receipt_at(index);
@@ -282,8 +284,8 @@ receipt receipt_named(const transaction& t, bytes_view key, bytes_view value) {
   return found;
 }
 
-history_entry read_history(const transaction& t, change_place place) {
-  const auto all = view_execution(t, place.height);
+history_entry read_history(const transaction& tx, change_place place) {
+  const auto all = view_execution(tx, place.height);
   if (place.index >= all.count(part_kind::change))
     fail(errc::not_found,
          "ledger: height " + std::to_string(place.height) + " has no such change");
@@ -292,30 +294,30 @@ history_entry read_history(const transaction& t, change_place place) {
   return {place, std::move(change), std::move(receipt), all.time_ms()};
 }
 
-stored_block whole_block(const transaction& t, block_height height) {
-  auto x = read_block(t, height);
-  x.finalization = read_finalization(t, height);
-  return x;
+stored_block whole_block(const transaction& tx, block_height height) {
+  auto stored = read_block(tx, height);
+  stored.finalization = read_finalization(tx, height);
+  return stored;
 }
 
-execution whole_execution(const transaction& t, block_height height) {
-  auto found = stored_execution(t, height);
-  remove_unreadable(t, found);
+execution whole_execution(const transaction& tx, block_height height) {
+  auto found = stored_execution(tx, height);
+  remove_unreadable(tx, found);
   return found;
 }
 
-stored_row one_row(const transaction& t, std::string_view table, bytes_view key) {
-  const auto record = find_table(t, table);
+stored_row one_row(const transaction& tx, std::string_view table, bytes_view key) {
+  const auto record = find_table(tx, table);
   if (!record || key.size() > limits::max_row_key_bytes) return {};
   const auto whole = row_key(record->number, key);
-  const auto value = runs::keyspace_reader(t, rows_of(*record)).get(whole);
+  const auto value = runs::keyspace_reader(tx, rows_of(*record)).get(whole);
   return value ? to_row(*record, whole, *value) : stored_row{};
 }
 
 void walk_entries_of(
-    const transaction& t, std::string_view table, std::uint8_t index, const walk_range& range,
+    const transaction& tx, std::string_view table, std::uint8_t index, const walk_range& range,
     const std::function<bool(bytes_view index_key, bytes_view row_key)>& visit) {
-  const auto record = find_table(t, table);
+  const auto record = find_table(tx, table);
   if (!record) return;
   const auto is_below = [](bytes_view a, bytes_view b) {
     return std::lexicographical_compare(a.begin(), a.end(), b.begin(), b.end());
@@ -325,7 +327,7 @@ void walk_entries_of(
   auto end = index_start(record->number, index, range.to);
   if (range.to.empty() || range.to.size() > max_stored_index_key_bytes)
     end = above(std::move(end));
-  runs::keyspace_reader(t, entries_of(*record, index))
+  runs::keyspace_reader(tx, entries_of(*record, index))
       .walk(index_start(record->number, index, range.from), end, range.descending,
             [&](bytes_view key, bytes_view value) {
               const auto entry = to_index_entry(key, value);
@@ -372,17 +374,17 @@ result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& direct
 }
 
 result<ledger_head> ledger::head() const {
-  return env_->read([&](const read_transaction& t) { return read_head(t, genesis_); });
+  return env_->read([&](const read_transaction& tx) { return read_head(tx, genesis_); });
 }
 
 result<stored_block> block_store::at(block_height height) const {
   return archive_read(*archive_).run(
-      *env_, [&](const read_transaction& t) { return whole_block(t, height); });
+      *env_, [&](const read_transaction& tx) { return whole_block(tx, height); });
 }
 
 result<execution> block_store::execution_of(block_height height) const {
   return archive_read(*archive_).run(
-      *env_, [&](const read_transaction& t) { return whole_execution(t, height); });
+      *env_, [&](const read_transaction& tx) { return whole_execution(tx, height); });
 }
 
 result<block_height> catalogue_store::archived_through() const {
@@ -394,15 +396,15 @@ void catalogue_store::close_archive() {
 }
 
 result<std::uint32_t> block_store::operations_of(block_height height) const {
-  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
-    return view_execution(t, height).count(part_kind::receipt);
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& tx) {
+    return view_execution(tx, height).count(part_kind::receipt);
   });
 }
 
 result<change_page> block_store::changes_of(block_height height, std::uint32_t position,
                                             std::uint32_t from, std::size_t max_bytes) const {
-  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
-    const auto all = view_execution(t, height);
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& tx) {
+    const auto all = view_execution(tx, height);
     change_page page;
     std::size_t page_bytes = 0;
     for (auto i = from; i < all.count(part_kind::change); ++i) {
@@ -420,19 +422,19 @@ result<change_page> block_store::changes_of(block_height height, std::uint32_t p
 
 result<fetched_range> block_store::range(block_height from, std::size_t max_blocks,
                                          std::size_t max_bytes) const {
-  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& tx) {
     const auto first = std::max<block_height>(from, 1);
-    const auto end = end_of_range(t, first, max_blocks, max_bytes);
+    const auto end = end_of_range(tx, first, max_blocks, max_bytes);
     fetched_range found;
     for (auto height = first; height <= end; ++height)
-      found.blocks.push_back(read_block(t, height).block);
-    if (auto own = read_finalization(t, end)) {
+      found.blocks.push_back(read_block(tx, height).block);
+    if (auto own = read_finalization(tx, end)) {
       found.finalization = std::move(*own);
       return found;
     }
     // S23: the range ends with a closing block that has no finalization of its own. Its
     // handover has a later block with one, which proves it.
-    auto proof = to_handover(height_key(end), *t.get(epochs, height_key(end))).proof;
+    auto proof = to_handover(height_key(end), *tx.get(epochs, height_key(end))).proof;
     found.blocks.push_back(proof.blocks.back());
     found.finalization = std::move(proof.finalization);
     return found;
@@ -440,9 +442,9 @@ result<fetched_range> block_store::range(block_height from, std::size_t max_bloc
 }
 
 result<std::vector<handover>> block_store::handovers() const {
-  return env_->read([&](const read_transaction& t) {
+  return env_->read([&](const read_transaction& tx) {
     std::vector<handover> all;
-    cursor at(t, epochs);
+    cursor at(tx, epochs);
     for (bool more = at.seek({}); more; more = at.next())
       all.push_back(to_handover(at.key(), at.value()));
     return all;
@@ -450,9 +452,9 @@ result<std::vector<handover>> block_store::handovers() const {
 }
 
 result<std::vector<node_usage>> block_store::usage() const {
-  return env_->read([&](const read_transaction& t) {
+  return env_->read([&](const read_transaction& tx) {
     std::vector<node_usage> all;
-    cursor at(t, ledger_records::usage);
+    cursor at(tx, ledger_records::usage);
     for (bool more = at.seek({}); more; more = at.next())
       all.push_back(decode_record<node_usage>(usage_kind, at.key(),
                                               open_record(usage_kind, at.key(), at.value())));
@@ -461,41 +463,41 @@ result<std::vector<node_usage>> block_store::usage() const {
 }
 
 result<receipt> receipt_store::find(const operation_id& id, const account_id& author) const {
-  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& tx) {
     const auto key = operation_key(id, author);
-    const auto value = t.get(operations, key);
+    const auto value = tx.get(operations, key);
     if (!value)
       fail(errc::not_found, "ledger: the operation " + id.hex() + " has not been executed");
-    return receipt_named(t, key, *value);
+    return receipt_named(tx, key, *value);
   });
 }
 
 result<std::vector<receipt>> receipt_store::with_id(const operation_id& id,
                                                     std::size_t limit) const {
-  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& tx) {
     std::vector<tallymesh::receipt> found;
-    cursor at(t, operations);
+    cursor at(tx, operations);
     for (bool more = at.seek(id.raw);
          more && found.size() < limit && starts_with(at.key(), id.raw); more = at.next())
-      found.push_back(receipt_named(t, at.key(), at.value()));
+      found.push_back(receipt_named(tx, at.key(), at.value()));
     return found;
   });
 }
 
 result<block_height> receipt_store::height_of(const operation_id& id,
                                               const account_id& author) const {
-  return env_->read([&](const read_transaction& t) -> block_height {
-    const auto value = t.get(operations, operation_key(id, author));
+  return env_->read([&](const read_transaction& tx) -> block_height {
+    const auto value = tx.get(operations, operation_key(id, author));
     return value ? field_reader{*value}.varint() : 0;
   });
 }
 
 result<std::vector<bool>> receipt_store::executed(const account_id& author,
                                                   std::span<const operation_id> ids) const {
-  return env_->read([&](const read_transaction& t) {
+  return env_->read([&](const read_transaction& tx) {
     std::vector<bool> found;
     found.reserve(ids.size());
-    cursor at(t, operations); // ids of one request are often on the same page
+    cursor at(tx, operations); // ids of one request are often on the same page
     for (const auto& id : ids)
       found.push_back(at.find(operation_key(id, author)));
     return found;
@@ -503,21 +505,21 @@ result<std::vector<bool>> receipt_store::executed(const account_id& author,
 }
 
 result<stored_row> table_store::row(std::string_view table, bytes_view key) const {
-  return env_->read([&](const read_transaction& t) { return one_row(t, table, key); });
+  return env_->read([&](const read_transaction& tx) { return one_row(tx, table, key); });
 }
 
 result<stored_row> table_store::row_at(std::string_view table, bytes_view key,
                                        block_height height) const {
-  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
-    past_reader past(t, table, height);
-    const auto record = find_table(t, table);
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& tx) {
+    past_reader past(tx, table, height);
+    const auto record = find_table(tx, table);
     if (!record) return stored_row();
     auto now =
-        height < record->retired_height ? any_row(t, *record, key) : one_row(t, table, key);
+        height < record->retired_height ? any_row(tx, *record, key) : one_row(tx, table, key);
     if (now.last.height == 0) require_retired_keys(*record, height);
     auto then = past.row(key, std::move(now));
     // Only the history has the creation of a deleted row, and most reads do not need it.
-    if (then.created.height == 0 && then.last.height > last_incomplete(t))
+    if (then.created.height == 0 && then.last.height > last_incomplete(tx))
       then.created = past.change_of(key, then.last).created;
     return then;
   });
@@ -525,10 +527,10 @@ result<stored_row> table_store::row_at(std::string_view table, bytes_view key,
 
 result<std::vector<table_row>> table_store::rows(std::string_view table, bytes_view after_key,
                                                  std::size_t limit) const {
-  return env_->read([&](const read_transaction& t) {
+  return env_->read([&](const read_transaction& tx) {
     std::vector<table_row> found;
     if (after_key.size() > limits::max_row_key_bytes) return found;
-    walk_rows_since(t, table, no_height, {after_key}, [&](bytes_view key, stored_row row) {
+    walk_rows_since(tx, table, no_height, {after_key}, [&](bytes_view key, stored_row row) {
       if (found.size() == limit) return false;
       if (row.row && (after_key.empty() || !std::ranges::equal(key, after_key)))
         found.push_back({to_bytes(key), std::move(*row.row), row.last, row.created});
@@ -541,14 +543,14 @@ result<std::vector<table_row>> table_store::rows(std::string_view table, bytes_v
 result<row_page> table_store::rows_at(std::string_view table, block_height height,
                                       bytes_view after_key, std::size_t max_bytes,
                                       const walk_range& within, std::size_t limit) const {
-  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& tx) {
     row_page page;
-    past_reader past(t, table, height);
+    past_reader past(tx, table, height);
     std::size_t page_bytes = 0;
     bytes last;
     auto rest = within;
     if (!after_key.empty()) (within.descending ? rest.to : rest.from) = after_key;
-    walk_rows_since(t, table, height, rest, [&](bytes_view key, const stored_row& now) {
+    walk_rows_since(tx, table, height, rest, [&](bytes_view key, const stored_row& now) {
       if (!after_key.empty() && std::ranges::equal(key, after_key)) return true;
       const bool is_full = past.exceeds(page_bytes, max_bytes);
       auto then = is_full ? stored_row{} : past.row(key, now);
@@ -573,19 +575,19 @@ result<void> table_store::walk_rows(
     std::string_view table, const walk_range& range,
     const std::function<bool(bytes_view key, const stored_row&)>& visit) const {
   return env_->read(
-      [&](const read_transaction& t) { walk_rows_since(t, table, no_height, range, visit); });
+      [&](const read_transaction& tx) { walk_rows_since(tx, table, no_height, range, visit); });
 }
 
 result<void> table_store::walk_entries(
     std::string_view table, std::uint8_t index, const walk_range& range,
     const std::function<bool(bytes_view index_key, bytes_view row_key)>& visit) const {
   return env_->read(
-      [&](const read_transaction& t) { walk_entries_of(t, table, index, range, visit); });
+      [&](const read_transaction& tx) { walk_entries_of(tx, table, index, range, visit); });
 }
 
 result<void> ledger::look(const std::function<void(const ledger_view&)>& use) const {
   is_in_ledger_view = true;
-  auto done = env_->read([&](const read_transaction& t) { use(ledger_view(t, genesis_)); });
+  auto done = env_->read([&](const read_transaction& tx) { use(ledger_view(tx, genesis_)); });
   is_in_ledger_view = false;
   return done;
 }
@@ -594,9 +596,9 @@ result<index_page> table_store::index_scan(std::string_view table, std::uint8_t 
                                            bytes_view prefix, bytes_view after,
                                            std::size_t limit, std::size_t max_bytes,
                                            bool descending) const {
-  return env_->read([&](const read_transaction& t) {
+  return env_->read([&](const read_transaction& tx) {
     index_page page;
-    const auto record = find_table(t, table);
+    const auto record = find_table(tx, table);
     if (after.size() > max_stored_index_key_bytes + limits::max_row_key_bytes)
       fail(errc::malformed, "this cursor is not from an earlier page");
     if (!record || limit == 0) return page;
@@ -607,8 +609,8 @@ result<index_page> table_store::index_scan(std::string_view table, std::uint8_t 
     if (!after.empty() && descending) to = std::min(to, resume_key);
     if (!after.empty() && !descending) from = std::max(from, resume_key);
     std::size_t page_bytes = 0;
-    runs::keyspace_reader table_rows(t, rows_of(*record)),
-        entries(t, entries_of(*record, index));
+    runs::keyspace_reader table_rows(tx, rows_of(*record)),
+        entries(tx, entries_of(*record, index));
     entries.walk(from, to, descending, [&](bytes_view key, bytes_view value) {
       if (!after.empty() && std::ranges::equal(key, resume_key)) return true;
       auto entry = to_index_entry(key, value);
@@ -633,25 +635,25 @@ result<index_page> table_store::index_scan(std::string_view table, std::uint8_t 
 result<history_page> table_store::history(std::string_view table, bytes_view key,
                                           change_place start, std::size_t limit,
                                           std::size_t max_bytes) const {
-  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
-    const auto record = find_table(t, table);
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& tx) {
+    const auto record = find_table(tx, table);
     const auto never = [&] {
       fail(errc::not_found, "ledger: no such change of a row of " + std::string(table));
     };
     auto next = start.height != 0 ? start
-                : record          ? any_row(t, *record, key).last
+                : record          ? any_row(tx, *record, key).last
                                   : change_place();
     if (next.height == 0) {
-      if (last_of_gap(t) > 0) archive_read::require_no_gap(t, 1); // it may have retired there
+      if (last_of_gap(tx) > 0) archive_read::require_no_gap(tx, 1); // it may have retired there
       never();
     }
     history_page page;
     std::size_t page_bytes = 0;
     for (; next.height != 0 && page.entries.size() < limit && page_bytes <= max_bytes
-           && !archive_read::is_full(t);
+           && !archive_read::is_full(tx);
          next = page.entries.back().change.previous) {
       history_entry entry;
-      const auto read = [&] { entry = read_history(t, next); };
+      const auto read = [&] { entry = read_history(tx, next); };
       if (page.entries.empty())
         read();
       else if (!unless_lacking(read))
@@ -673,16 +675,16 @@ result<history_page> table_store::history(std::string_view table, bytes_view key
 result<history_page> table_store::table_history(std::string_view table, change_place before,
                                                 std::int64_t since_ms, std::size_t limit,
                                                 std::size_t max_bytes) const {
-  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& tx) {
     history_page page;
-    const auto record = find_table(t, table);
+    const auto record = find_table(tx, table);
     std::size_t page_bytes = 0;
     const auto visit = [&](bytes_view key, bytes_view) {
       field_reader in{key.subspan(sizeof record->number)};
       const auto height = in.integer<std::uint64_t>();
-      if (time_at(t, height) < since_ms) return false;
-      const bool is_full = page_bytes > 0 && archive_read::is_full(t);
-      const auto all = view_execution(t, height);
+      if (time_at(tx, height) < since_ms) return false;
+      const bool is_full = page_bytes > 0 && archive_read::is_full(tx);
+      const auto all = view_execution(tx, height);
       auto index = all.count(part_kind::change);
       if (height == before.height) index = std::min(index, before.index);
       for (; index > 0; --index) {
@@ -699,25 +701,25 @@ result<history_page> table_store::table_history(std::string_view table, change_p
       page.next = {};
       return true;
     };
-    const auto gap_end = last_incomplete(t); // `changed` is complete only above it
+    const auto gap_end = last_incomplete(tx); // `changed` is complete only above it
     if (record)
-      walk(t, changed, changed_key(record->number, gap_end + 1),
+      walk(tx, changed, changed_key(record->number, gap_end + 1),
            before.height == 0 ? above(row_key(record->number, {}))
                               : changed_key(record->number, before.height + 1),
            true, visit);
     // If the history continues in blocks that the node lacks, the page must not seem to be the
     // last one. We return what we have, with a cursor for which the next call fails.
-    if (gap_end == 0 || page.next.height != 0 || time_at(t, gap_end) < since_ms) return page;
-    if (page.entries.empty()) archive_read::require_no_gap(t, 1);
+    if (gap_end == 0 || page.next.height != 0 || time_at(tx, gap_end) < since_ms) return page;
+    if (page.entries.empty()) archive_read::require_no_gap(tx, 1);
     page.next = {gap_end + 1, 0};
     return page;
   });
 }
 
 result<std::vector<table_count>> table_store::counts() const {
-  return env_->read([&](const read_transaction& t) {
+  return env_->read([&](const read_transaction& tx) {
     std::vector<table_count> found;
-    cursor at(t, ledger_records::tables);
+    cursor at(tx, ledger_records::tables);
     for (bool more = at.seek({}); more; more = at.next())
       found.push_back({table_name_of(at.key()), to_table(at.key(), at.value()).records});
     return found;
@@ -727,14 +729,14 @@ result<std::vector<table_count>> table_store::counts() const {
 result<void> table_store::add_rows_at(std::string_view table, block_height height,
                                       table_sum_at& total, std::size_t max_bytes,
                                       const walk_range& within) const {
-  const auto add = [&](const read_transaction& t) {
+  const auto add = [&](const read_transaction& tx) {
     auto sum = total;
     if (sum.last.empty()) sum.content = hash(digest_kind::table, as_bytes(table));
-    past_reader past(t, table, height);
+    past_reader past(tx, table, height);
     std::size_t page_bytes = 0;
     const auto after = sum.last;
     sum.done = true;
-    walk_rows_since(t, table, height,
+    walk_rows_since(tx, table, height,
                     {.from = after.empty() ? within.from : after, .to = within.to},
                     [&](bytes_view key, const stored_row& now) {
                       if (!after.empty() && std::ranges::equal(key, after)) return true;

@@ -28,16 +28,16 @@ inline bytes part_key(block_height height, block_part part) {
   return key;
 }
 
-inline bool is_live_block(const transaction& t, block_height height) {
-  return t.get(blocks, part_key(height, block_part::block))
-         && t.get(blocks, part_key(height, block_part::execution));
+inline bool is_live_block(const transaction& tx, block_height height) {
+  return tx.get(blocks, part_key(height, block_part::block))
+         && tx.get(blocks, part_key(height, block_part::execution));
 }
 
 /// From the ledger, or else from its archive.
-std::optional<bytes_view> find_block_record(const transaction& t, block_height height,
+std::optional<bytes_view> find_block_record(const transaction& tx, block_height height,
                                             block_part part);
 /// The same; fails with not_found.
-bytes_view block_record_at(const transaction& t, block_height height, block_part part);
+bytes_view block_record_at(const transaction& tx, block_height height, block_part part);
 
 inline constexpr record_kind block_kind{"ledger", "block", height_name};
 inline constexpr record_kind finalization_kind{"ledger", "finalization", height_name};
@@ -80,11 +80,11 @@ struct table_record {
   /// Of the last block that has retired rows, and of the last one that `retired` has forgotten.
   block_height retired_height = 0, forgotten_height = 0;
 };
-bytes to_value(bytes_view name, const table_record& x);
+bytes to_value(bytes_view name, const table_record& table);
 table_record to_table(bytes_view name, bytes_view value);
-std::optional<table_record> find_table(const transaction& t, std::string_view name);
+std::optional<table_record> find_table(const transaction& tx, std::string_view name);
 /// Numbers the tables that are new. `added`: how many of these are not stored yet.
-table_record new_table(const transaction& t, std::size_t added = 0);
+table_record new_table(const transaction& tx, std::size_t added = 0);
 
 void put_row_key(bytes& out, std::uint16_t table, bytes_view key);
 bytes row_key(std::uint16_t table, bytes_view key);
@@ -135,37 +135,37 @@ bytes changed_key(std::uint16_t table, block_height height);
 
 /// The roots of the log's subtrees that the block at `height` completes, the smallest first.
 /// They go into its record, which is not stored yet.
-std::vector<digest> new_subtrees(const transaction& t, block_height height,
+std::vector<digest> new_subtrees(const transaction& tx, block_height height,
                                  const digest& execution);
 
 /// The subtrees that the blocks after `height` need, from left to right, by their last block.
-std::vector<std::pair<block_height, digest>> log_edge(const transaction& t,
+std::vector<std::pair<block_height, digest>> log_edge(const transaction& tx,
                                                       block_height height);
 
 /// Stores the roots of `log_edge` for a node that lacks the blocks up to `height`, so that it
 /// can still extend the log.
-void put_log_edge(write_transaction& t, block_height height, std::span<const digest> roots);
+void put_log_edge(write_transaction& tx, block_height height, std::span<const digest> roots);
 
 /// Writes what erasing needs to know of a block.
-void put_mentions(write_transaction& t, const ledger_commit& commit);
-void put_erasure_orders(write_transaction& t, const ledger_commit& commit);
-void put_erased_through(write_transaction& t, block_height height);
+void put_mentions(write_transaction& tx, const ledger_commit& commit);
+void put_erasure_orders(write_transaction& tx, const ledger_commit& commit);
+void put_erased_through(write_transaction& tx, block_height height);
 /// See erasure_store::repeat_erasures.
-void note_restored(write_transaction& t, block_height height);
+void note_restored(write_transaction& tx, block_height height);
 
-/// Call it while this block is the last one in `t`: the header copies the usage records, and
+/// Call it while this block is the last one in `tx`: the header copies the usage records, and
 /// the next block overwrites them.
-void put_checkpoint_header(write_transaction& t, const ledger_commit& commit);
+void put_checkpoint_header(write_transaction& tx, const ledger_commit& commit);
 
 /// For an index that is built from all rows.
-void put_index_entries(write_transaction& t, std::span<const index_change> entries);
+void put_index_entries(write_transaction& tx, std::span<const index_change> entries);
 
 /// Puts back the values that `pack` has left out of the first change of a key (`first_values`).
 /// If the key has not changed since, they are its present row. Otherwise they are the old
 /// values of its second change, and count as erased if those are. Fails with damaged.
 class first_values_reader {
 public:
-  explicit first_values_reader(const transaction& t) : t_(t) {}
+  explicit first_values_reader(const transaction& tx) : t_(tx) {}
   void complete(std::span<change> packed);
 
 private:
@@ -182,9 +182,9 @@ private:
   std::optional<execution_view> execution_;
 };
 /// A whole execution, also with the content that was ordered to be erased.
-execution unpack(const transaction& t, block_height height, const execution_view& packed);
+execution unpack(const transaction& tx, block_height height, const execution_view& packed);
 /// The same, checked against its digest.
-execution stored_execution(const transaction& t, block_height height);
+execution stored_execution(const transaction& tx, block_height height);
 
 /// Consecutive changes of a block whose values have one author, and consecutive places.
 struct author_run {
@@ -193,18 +193,18 @@ struct author_run {
   authorship at(std::uint32_t index) const;
 };
 /// See block_store::time_of.
-std::int64_t time_at(const transaction& t, block_height height);
+std::int64_t time_at(const transaction& tx, block_height height);
 /// The content of the record in `authors`; none if there is none yet.
-std::optional<bytes> read_authors(const transaction& t, block_height height);
+std::optional<bytes> read_authors(const transaction& tx, block_height height);
 bytes authors_of(const execution& whole);
-void put_authors(write_transaction& t, block_height height, bytes_view content);
+void put_authors(write_transaction& tx, block_height height, bytes_view content);
 
 /// Finds the author of a change, from `authors` or from the live execution; never from the
 /// archive. Neighbouring rows were mostly stored together, so it keeps the blocks that it has
 /// read last.
 class authorship_reader {
 public:
-  explicit authorship_reader(const transaction& t) : t_(t) {}
+  explicit authorship_reader(const transaction& tx) : t_(tx) {}
   authorship read(change_place place);
 
 private:
@@ -222,8 +222,8 @@ private:
 /// An execution without the content that was ordered to be erased, even if it is still stored.
 class readable_execution : public execution_view {
 public:
-  readable_execution(const transaction& t, block_height height, bytes_view value)
-      : execution_view(height, value), t_(t), block_(height) {}
+  readable_execution(const transaction& tx, block_height height, bytes_view value)
+      : execution_view(height, value), t_(tx), block_(height) {}
   change change_at(std::uint32_t index) const;
   receipt receipt_at(std::uint32_t index) const;
   receipt receipt_of(std::uint32_t position) const;
@@ -235,11 +235,11 @@ private:
   mutable first_values_reader first_values_{t_};
 };
 /// The same for a whole execution.
-void remove_unreadable(const transaction& t, execution& stored);
+void remove_unreadable(const transaction& tx, execution& stored);
 
 /// Of the last block; `genesis` if there is none.
-ledger_head read_head(const transaction& t, const ledger_head& genesis);
-ledger_head head_of(const sealed_block& x, std::vector<lane_tip> full_cut,
+ledger_head read_head(const transaction& tx, const ledger_head& genesis);
+ledger_head head_of(const sealed_block& sealed, std::vector<lane_tip> full_cut,
                     const digest& execution);
 stored_block to_block(bytes_view key, bytes_view value);
 

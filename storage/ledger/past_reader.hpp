@@ -23,9 +23,9 @@ constexpr std::size_t bytes_of_step = 400;
 /// Reads the rows of one table as they were after one block.
 class past_reader {
 public:
-  past_reader(const transaction& t, std::string_view table, block_height height)
-      : t_(t), table_(table), height_(height) {
-    if (height < UINT64_MAX) archive_read::require_no_gap(t, height + 1);
+  past_reader(const transaction& tx, std::string_view table, block_height height)
+      : t_(tx), table_(table), height_(height) {
+    if (height < UINT64_MAX) archive_read::require_no_gap(tx, height + 1);
   }
 
   /// A row that was deleted at that time has no `created`.

@@ -8,8 +8,8 @@ namespace {
 
 constexpr record_kind retired_kind{"ledger", "retired", hex_name};
 
-execution_view execution_with(const transaction& t, const retired_range& range) {
-  return {range.first.height, block_record_at(t, range.first.height, block_part::execution)};
+execution_view execution_with(const transaction& tx, const retired_range& range) {
+  return {range.first.height, block_record_at(tx, range.first.height, block_part::execution)};
 }
 
 /// The number of changes in the range whose key is below `key`.
@@ -30,10 +30,10 @@ std::uint32_t count_below(const execution_view& changes, const retired_range& ra
 /// Goes through the retired keys of a table, beside a walk through its rows.
 class retired_walk {
 public:
-  retired_walk(const transaction& t, const table_record& table, block_height height,
+  retired_walk(const transaction& tx, const table_record& table, block_height height,
                const walk_range& within)
-      : t_(t), height_(height), within_(within), prefix_(row_key(table.number, {})),
-        at_(t, retired) {
+      : t_(tx), height_(height), within_(within), prefix_(row_key(table.number, {})),
+        at_(tx, retired) {
     if (!within.descending) {
       at_.seek(row_key(table.number, within.from));
     } else if (const auto end =
@@ -94,7 +94,7 @@ retired_range to_retired_range(bytes_view key, bytes_view value) {
   return range;
 }
 
-void put_retired_range(write_transaction& t, const table_record& table, change_place first,
+void put_retired_range(write_transaction& tx, const table_record& table, change_place first,
                        std::span<const change> changes) {
   const auto key = row_key(table.number, changes.back().key);
   bytes content;
@@ -102,19 +102,19 @@ void put_retired_range(write_transaction& t, const table_record& table, change_p
   put_varint(content, changes.size());
   content.push_back(changes.front().retires == retirement::transient ? 1 : 0);
   if (changes.size() > 1) put_bytes(content, changes.front().key);
-  t.put(retired, key, seal_record(retired_kind, key, content));
+  tx.put(retired, key, seal_record(retired_kind, key, content));
 }
 
-stored_row any_row(const transaction& t, const table_record& table, bytes_view key) {
+stored_row any_row(const transaction& tx, const table_record& table, bytes_view key) {
   if (key.size() > limits::max_row_key_bytes) return {};
   const auto whole = row_key(table.number, key);
-  if (const auto value = runs::keyspace_reader(t, rows_of(table)).get(whole))
+  if (const auto value = runs::keyspace_reader(tx, rows_of(table)).get(whole))
     return to_row(table, whole, *value);
-  cursor at(t, retired);
+  cursor at(tx, retired);
   if (!at.seek(whole) || !starts_with(at.key(), row_key(table.number, {}))) return {};
   const auto range = to_retired_range(at.key(), at.value());
   if (order_of(key, range.first_key) < 0) return {};
-  const auto changes = execution_with(t, range);
+  const auto changes = execution_with(tx, range);
   const auto index = range.first.index + count_below(changes, range, key);
   const auto found = changes.change_at(index);
   if (order_of(found.key, key) != 0) return {};
@@ -128,17 +128,17 @@ void require_retired_keys(const table_record& table, block_height height) {
                 + std::to_string(table.forgotten_height) + " or a later one");
 }
 
-void walk_rows_since(const transaction& t, std::string_view table, block_height height,
+void walk_rows_since(const transaction& tx, std::string_view table, block_height height,
                      const walk_range& range, const row_visitor& visit) {
-  const auto record = find_table(t, table);
+  const auto record = find_table(tx, table);
   if (!record) return;
   require_retired_keys(*record, height);
   std::optional<retired_walk> gone;
-  if (height < record->retired_height) gone.emplace(t, *record, height, range);
+  if (height < record->retired_height) gone.emplace(tx, *record, height, range);
   const auto start = row_key(record->number, {});
   const auto end = range.to.empty() ? above(start) : row_key(record->number, range.to);
   bool goes_on = true;
-  runs::keyspace_reader(t, rows_of(*record))
+  runs::keyspace_reader(tx, rows_of(*record))
       .walk(row_key(record->number, range.from), end, range.descending,
             [&](bytes_view whole, bytes_view value) {
               const auto key = whole.subspan(start.size());

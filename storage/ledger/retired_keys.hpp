@@ -21,17 +21,17 @@ struct retired_range {
 };
 retired_range to_retired_range(bytes_view key, bytes_view value);
 /// `changes`: the range, which begins at `first`.
-void put_retired_range(write_transaction& t, const table_record& table, change_place first,
+void put_retired_range(write_transaction& tx, const table_record& table, change_place first,
                        std::span<const change> changes);
 
 /// The record of the key in `rows`; for a retired one, that of a row which its last change has
 /// deleted. It can read the archive.
-stored_row any_row(const transaction& t, const table_record& table, bytes_view key);
+stored_row any_row(const transaction& tx, const table_record& table, bytes_view key);
 
 using row_visitor = std::function<bool(bytes_view key, const stored_row&)>;
 /// Visits the records of `rows`, and in the same order the keys that were retired after
 /// `height`, until `visit` returns false. Fails with is_archived if these are not known.
-void walk_rows_since(const transaction& t, std::string_view table, block_height height,
+void walk_rows_since(const transaction& tx, std::string_view table, block_height height,
                      const walk_range& range, const row_visitor& visit);
 
 /// Fails with is_archived unless the ledger knows all keys that were retired after `height`.

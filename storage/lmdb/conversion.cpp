@@ -49,11 +49,11 @@ void environment::begin_saving() {
 }
 
 /// Adds the list of `changed` to the transaction, and removes the lists that the copy has.
-void environment::save_backlog(write_transaction& t, const changed_keys& changed) {
+void environment::save_backlog(write_transaction& tx, const changed_keys& changed) {
   if (changed.keys.empty()) return;
-  t.changed_ = nullptr; // neither the copy nor a backup needs these records
+  tx.changed_ = nullptr; // neither the copy nor a backup needs these records
   const database meta = about_.databases.size();
-  erase_range(t, meta, backlog_key(0), backlog_key(copied_id_));
+  erase_range(tx, meta, backlog_key(0), backlog_key(copied_id_));
   bytes content;
   for (const auto& [in, key] : changed.keys) {
     put_varint(content, in);
@@ -61,7 +61,7 @@ void environment::save_backlog(write_transaction& t, const changed_keys& changed
     put_bytes(content, key);
   }
   const auto key = backlog_key(changed.last_id);
-  t.put(meta, key, seal_record(progress_kind, key, content));
+  tx.put(meta, key, seal_record(progress_kind, key, content));
 }
 
 /// The keys of all saved lists. None if there are more than `max_saved_keys`.

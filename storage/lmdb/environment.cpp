@@ -23,7 +23,7 @@ struct map_is_full {};
 
 constexpr record_kind mark_kind{"tallymesh", "mark", hex_name};
 
-MDB_val to_lmdb(bytes_view x) { return {x.size(), const_cast<std::uint8_t*>(x.data())}; }
+MDB_val to_lmdb(bytes_view raw) { return {raw.size(), const_cast<std::uint8_t*>(raw.data())}; }
 
 /// True if all of [data, data + size) is mapped. LMDB does not check the sizes in its pages,
 /// and reading beyond the map would kill the process.
@@ -569,21 +569,21 @@ static int compare_keys(const MDB_val* a, const MDB_val* b) {
 }
 
 void environment::open_databases(bool fresh) {
-  write_locked([&](write_transaction& t) {
+  write_locked([&](write_transaction& tx) {
     file_->databases.clear();
     const auto open_one = [&](const char* name) {
       MDB_dbi handle = 0;
-      if (const int code = mdb_dbi_open(t.raw_, name, MDB_CREATE, &handle))
+      if (const int code = mdb_dbi_open(tx.raw_, name, MDB_CREATE, &handle))
         check_write(*this, code);
-      check_write(*this, mdb_set_compare(t.raw_, handle, compare_keys));
+      check_write(*this, mdb_set_compare(tx.raw_, handle, compare_keys));
       file_->databases.push_back(handle);
     };
     for (const auto& name : about_.databases)
       open_one(name.c_str());
     open_one(mark_database);
     if (fresh)
-      t.put(file_->databases.size() - 1, as_bytes(mark_key),
-            store_mark(about_.store, file_->format, about_.chain));
+      tx.put(file_->databases.size() - 1, as_bytes(mark_key),
+             store_mark(about_.store, file_->format, about_.chain));
   });
 }
 
@@ -610,9 +610,9 @@ void environment::grow_closed() {
   cover_map();
 }
 
-error describe(const std::filesystem::filesystem_error& x) {
-  const auto code = x.code().value();
-  return {errc::storage, x.path1().string() + ": " + text_for(code)};
+error describe(const std::filesystem::filesystem_error& thrown) {
+  const auto code = thrown.code().value();
+  return {errc::storage, thrown.path1().string() + ": " + text_for(code)};
 }
 
 result<std::unique_ptr<environment>> environment::open(const std::filesystem::path& directory,
@@ -652,12 +652,12 @@ result<std::unique_ptr<environment>> environment::open(const std::filesystem::pa
   });
 }
 
-void environment::commit(write_transaction& t) {
+void environment::commit(write_transaction& tx) {
   try {
-    t.commit();
-  } catch (const failure& x) {
+    tx.commit();
+  } catch (const failure& thrown) {
     // After a failed sync, the next one can succeed although data is lost.
-    give_up(x.cause);
+    give_up(thrown.cause);
   }
 }
 
@@ -679,13 +679,13 @@ void environment::write_locked(const std::function<void(write_transaction&)>& bo
     try {
       changed_keys changed;
       const write_log::scope logging(log_, directory_);
-      write_transaction t(*this);
-      if (copy_ || saves_backlog_ || log_.is_followed()) t.changed_ = &changed;
-      body(t);
-      changed.last_id = mdb_txn_id(t.raw_);
-      if (saves_backlog_) save_backlog(t, changed);
+      write_transaction tx(*this);
+      if (copy_ || saves_backlog_ || log_.is_followed()) tx.changed_ = &changed;
+      body(tx);
+      changed.last_id = mdb_txn_id(tx.raw_);
+      if (saves_backlog_) save_backlog(tx, changed);
       log_.append(changed.last_id, about_.databases, changed);
-      commit(t);
+      commit(tx);
       if (copy_) copy_->note(std::move(changed));
       return;
     } catch (const map_is_full&) {
@@ -715,8 +715,8 @@ std::size_t environment::used_bytes() const {
 }
 
 bool environment::holds_erased() const {
-  const auto found = read([&](const read_transaction& t) {
-    return t.get(about_.databases.size(), as_bytes(erased_key)).has_value();
+  const auto found = read([&](const read_transaction& tx) {
+    return tx.get(about_.databases.size(), as_bytes(erased_key)).has_value();
   });
   // If the record cannot be read, we must not claim that erased data is gone.
   return !found || *found;

@@ -185,9 +185,9 @@ private:
 
 /// Calls `visit(key, value)` for the records from `from` up to `to` (excluded), until it
 /// returns false.
-void walk(const transaction& t, database in, bytes_view from, bytes_view to, bool descending,
+void walk(const transaction& tx, database in, bytes_view from, bytes_view to, bool descending,
           const auto& visit) {
-  cursor at(t, in);
+  cursor at(tx, in);
   if (descending) {
     for (bool more = at.seek_before(to); more && order_of(at.key(), from) >= 0;
          more = at.previous())
@@ -202,7 +202,7 @@ void walk(const transaction& t, database in, bytes_view from, bytes_view to, boo
 /// is full, the text says so.
 std::string text_for(int code);
 inline constexpr std::string_view full_disk_text = "the disk is full";
-error describe(const std::filesystem::filesystem_error& x);
+error describe(const std::filesystem::filesystem_error& thrown);
 /// Makes the names of the files in a directory durable. Fails with storage.
 void sync_directory(const std::filesystem::path& path);
 
@@ -256,12 +256,12 @@ public:
       } else {
         return work();
       }
-    } catch (const failure& x) {
-      return x.cause;
-    } catch (const std::filesystem::filesystem_error& x) {
-      return describe(x);
-    } catch (const std::exception& x) {
-      return make_error(errc::storage, x.what());
+    } catch (const failure& thrown) {
+      return thrown.cause;
+    } catch (const std::filesystem::filesystem_error& thrown) {
+      return describe(thrown);
+    } catch (const std::exception& thrown) {
+      return make_error(errc::storage, thrown.what());
     }
   }
 
@@ -310,10 +310,10 @@ private:
   void open_databases(bool fresh);
   void cover_map();
   void write_locked(const std::function<void(write_transaction&)>& body);
-  void commit(write_transaction& t);
+  void commit(write_transaction& tx);
   // The backlog of a conversion, see conversion.cpp.
   void begin_saving();
-  void save_backlog(write_transaction& t, const changed_keys& changed);
+  void save_backlog(write_transaction& tx, const changed_keys& changed);
   std::optional<changed_keys> saved_backlog() const;
   void end_saving();
   void grow_closed();

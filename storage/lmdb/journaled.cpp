@@ -8,9 +8,9 @@ constexpr std::string_view generation_key = "generation";
 constexpr record_kind generation_kind{"journal", "generation", hex_name};
 
 /// 0 if there is no journal yet.
-std::uint64_t read_generation(const transaction& t) {
+std::uint64_t read_generation(const transaction& tx) {
   const auto key = as_bytes(generation_key);
-  const auto value = t.get(journaled::generations, key);
+  const auto value = tx.get(journaled::generations, key);
   return value
              ? field_reader{open_record(generation_kind, key, *value)}.integer<std::uint64_t>()
              : 0;
@@ -66,10 +66,10 @@ result<void> journaled::add(const record_map& fresh, const change_function& also
   };
   TALLYMESH_TRY(const bool fits, environment::guarded(append));
   if (!fits)
-    return commit([&](write_transaction& t) {
+    return commit([&](write_transaction& tx) {
       for (const auto& [key, value] : fresh)
-        t.put(records, key, value);
-      if (also) also(t);
+        tx.put(records, key, value);
+      if (also) also(tx);
     });
   const std::lock_guard lock(mutex_);
   newest_->insert(fresh.begin(), fresh.end());
@@ -84,15 +84,15 @@ result<void> journaled::commit(const change_function& also) {
   const bool renew = !file_.is_unused();
   std::uint64_t generation = 0;
   file_.end(); // after an error it is unknown which generation is on disk
-  TALLYMESH_CHECK(env_.write([&](write_transaction& t) {
+  TALLYMESH_CHECK(env_.write([&](write_transaction& tx) {
     for (const auto& [key, value] : *newest_)
-      t.put(records, key, value);
-    if (also) also(t);
-    generation = read_generation(t);
+      tx.put(records, key, value);
+    if (also) also(tx);
+    generation = read_generation(tx);
     if (!renew) return;
     if (++generation == 1) file_.create();
     const auto key = as_bytes(generation_key);
-    t.put(generations, key, seal_record(generation_kind, key, height_key(generation)));
+    tx.put(generations, key, seal_record(generation_kind, key, height_key(generation)));
   }));
   const std::lock_guard lock(mutex_);
   newest_->clear();

@@ -39,8 +39,8 @@ public:
     return environment::guarded([&] {
       load();
       const std::shared_lock lock(mutex_); // first, because a commit moves records to LMDB
-      const read_transaction t(env_);
-      return body(snapshot{t, *newest_});
+      const read_transaction tx(env_);
+      return body(snapshot{tx, *newest_});
     });
   }
 

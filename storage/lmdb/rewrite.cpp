@@ -52,9 +52,9 @@ void file_copy::begin(std::optional<mesh_version> version) {
   discard();
   std::size_t needed_bytes = 0;
   {
-    const read_transaction t(store_);
+    const read_transaction tx(store_);
     for (database each = 0; each < store_.about_.databases.size(); ++each)
-      needed_bytes += t.page_bytes(each);
+      needed_bytes += tx.page_bytes(each);
   }
   check_room(needed_bytes);
   target_.reset(new environment(directory_, store_.about_));

@@ -180,21 +180,21 @@ bytes store_dump::next() {
 }
 
 void store_dump::copy(MDB_txn* tx, bytes& out) {
-  auto& from = sources_[copying_];
-  const auto at = open_cursor(tx, from.handle);
-  MDB_val key = lmdb_key(from.last_key), value{};
+  auto& copied = sources_[copying_];
+  const auto at = open_cursor(tx, copied.handle);
+  MDB_val key = lmdb_key(copied.last_key), value{};
   const auto move = [&](MDB_cursor_op to) {
     return is_found(mdb_cursor_get(at.get(), &key, &value, to));
   };
-  bool more = move(from.last_key.empty() ? MDB_FIRST : MDB_SET_RANGE);
-  if (more && std::ranges::equal(bytes_in(key), from.last_key)) more = move(MDB_NEXT);
+  bool more = move(copied.last_key.empty() ? MDB_FIRST : MDB_SET_RANGE);
+  if (more && std::ranges::equal(bytes_in(key), copied.last_key)) more = move(MDB_NEXT);
   // The store that loads the dump already has its mark in `meta`, so appending would fail
   // there.
-  const auto action = from.name == mark_database ? dump_action::put : dump_action::append;
+  const auto action = copied.name == mark_database ? dump_action::put : dump_action::append;
   for (; more; more = move(MDB_NEXT)) {
     put_dump_record(out, {action, copying_, bytes_in(key), bytes_in(value)});
     if (out.size() < dump_part_bytes) continue;
-    from.last_key = to_bytes(bytes_in(key));
+    copied.last_key = to_bytes(bytes_in(key));
     return;
   }
   ++copying_;
