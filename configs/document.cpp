@@ -111,13 +111,14 @@ std::optional<std::size_t> line_nested_too_deeply(std::string_view text) {
   return std::nullopt;
 }
 
-std::string describe(const toml_value& x) {
-  if (const auto* flag = std::get_if<bool>(&x.data)) return *flag ? "true" : "false";
-  if (const auto* number = std::get_if<std::int64_t>(&x.data)) return std::to_string(*number);
-  if (const auto* text = std::get_if<std::string>(&x.data)) return in_quotes(*text);
-  if (std::holds_alternative<toml_array>(x.data)) return "a list";
-  if (std::holds_alternative<toml_table>(x.data)) return "a table";
-  return std::string(std::get<toml_other>(x.data).type);
+std::string describe(const toml_value& node) {
+  if (const auto* flag = std::get_if<bool>(&node.data)) return *flag ? "true" : "false";
+  if (const auto* number = std::get_if<std::int64_t>(&node.data))
+    return std::to_string(*number);
+  if (const auto* text = std::get_if<std::string>(&node.data)) return in_quotes(*text);
+  if (std::holds_alternative<toml_array>(node.data)) return "a list";
+  if (std::holds_alternative<toml_table>(node.data)) return "a table";
+  return std::string(std::get<toml_other>(node.data).type);
 }
 
 } // namespace

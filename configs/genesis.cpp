@@ -14,7 +14,9 @@ static const std::vector<std::pair<std::string_view, tier>> tiers = {
     {"level3", tier::level3},
     {"service", tier::service}};
 
-std::string_view to_string(tier x) { return tiers[static_cast<std::size_t>(x)].first; }
+std::string_view to_string(tier party_tier) {
+  return tiers[static_cast<std::size_t>(party_tier)].first;
+}
 
 std::optional<tier> tier_from_text(std::string_view text) {
   for (const auto& [name, each] : tiers)
@@ -46,7 +48,7 @@ bool genesis::has_accepted(const recovery_plan& plan) const {
   return std::ranges::count(accepted_plans, plan.block->id) > 0;
 }
 
-digest chain_digest(const genesis& x) { return hash(digest_kind::genesis, encode(x)); }
+digest chain_digest(const genesis& mesh) { return hash(digest_kind::genesis, encode(mesh)); }
 
 namespace {
 

@@ -12,7 +12,7 @@ namespace tallymesh::configs {
 
 enum class tier : std::uint8_t { level1, level2, level3, service };
 constexpr bool known(tier x) { return x <= tier::service; }
-std::string_view to_string(tier x);
+std::string_view to_string(tier party_tier);
 std::optional<tier> tier_from_text(std::string_view text);
 
 struct genesis_limits {
@@ -123,6 +123,6 @@ result<genesis> parse_genesis(std::string_view text, const std::filesystem::path
 result<void> add_recovery(const std::filesystem::path& file, const recovery_plan& plan);
 
 /// Digest of the canonical encoding.
-digest chain_digest(const genesis& x);
+digest chain_digest(const genesis& mesh);
 
 } // namespace tallymesh::configs

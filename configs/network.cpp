@@ -9,8 +9,8 @@ namespace tallymesh::configs {
 
 constexpr unsigned ipv4_prefix_bits = 96;
 
-std::optional<ip_address> ip_address_from_text(std::string_view given) {
-  const std::string text(given);
+std::optional<ip_address> ip_address_from_text(std::string_view address) {
+  const std::string text(address);
   ip_address out{};
   if (::inet_pton(AF_INET6, text.c_str(), out.data()) == 1) return out;
   out = {};
@@ -36,10 +36,10 @@ std::optional<network> network::from_text(std::string_view text) {
   return out;
 }
 
-bool network::contains(const ip_address& x) const {
+bool network::contains(const ip_address& address) const {
   const auto whole = bits / 8, rest = bits % 8;
-  if (!std::equal(first.begin(), first.begin() + whole, x.begin())) return false;
-  return rest == 0 || (first[whole] ^ x[whole]) >> (8 - rest) == 0;
+  if (!std::equal(first.begin(), first.begin() + whole, address.begin())) return false;
+  return rest == 0 || (first[whole] ^ address[whole]) >> (8 - rest) == 0;
 }
 
 } // namespace tallymesh::configs

@@ -19,7 +19,7 @@ struct network {
 
   /// Without a number of bits, it is one address.
   static std::optional<network> from_text(std::string_view text);
-  bool contains(const ip_address& x) const;
+  bool contains(const ip_address& address) const;
 };
 
 } // namespace tallymesh::configs

@@ -426,9 +426,10 @@ result<std::vector<handover>> load_epochs(const std::filesystem::path& file,
 // --- current values
 
 template <class E>
-static std::string name_in(const std::vector<std::pair<std::string_view, E>>& choices, E x) {
+static std::string name_in(const std::vector<std::pair<std::string_view, E>>& choices,
+                           E chosen) {
   for (const auto& [name, each] : choices)
-    if (each == x) return std::string(name);
+    if (each == chosen) return std::string(name);
   return "?";
 }
 

@@ -189,19 +189,19 @@ token_hash void_digest(const token_hash& hash) {
   return hash_token(std::string(voided) + to_hex(hash));
 }
 
-std::string text_of(const token_day& x) {
+std::string text_of(const token_day& day) {
   char text[16];
-  std::snprintf(text, sizeof text, "%04d-%02u-%02u", int(x.year()), unsigned(x.month()),
-                unsigned(x.day()));
+  std::snprintf(text, sizeof text, "%04d-%02u-%02u", int(day.year()), unsigned(day.month()),
+                unsigned(day.day()));
   return text;
 }
 
 std::optional<token_day> day_from_text(std::string_view text) {
   const auto number = [&](std::size_t start, std::size_t count) {
-    int x = -1;
+    int parsed = -1;
     const auto part = text.substr(start, count);
-    std::from_chars(part.data(), part.data() + part.size(), x);
-    return x;
+    std::from_chars(part.data(), part.data() + part.size(), parsed);
+    return parsed;
   };
   if (text.size() != 10 || text[4] != '-' || text[7] != '-') return std::nullopt;
   const token_day day{std::chrono::year(number(0, 4)),

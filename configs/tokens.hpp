@@ -18,7 +18,7 @@ namespace tallymesh::configs {
 using token_day = std::chrono::year_month_day;
 /// Reads "2027-01-31".
 std::optional<token_day> day_from_text(std::string_view text);
-std::string text_of(const token_day& x);
+std::string text_of(const token_day& day);
 
 /// What a client shows: a token, or the SHA-256 of its TLS certificate in hexadecimal.
 enum class credential : std::uint8_t { token, certificate };

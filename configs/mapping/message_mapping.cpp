@@ -16,22 +16,22 @@ translation texts_at(section& section, const std::string& name, std::string_view
                          : read_texts(section.state(), name + std::string(key), *held);
 }
 
-std::optional<std::string> fault_of(const placeholder& x) {
+std::optional<std::string> fault_of(const placeholder& used) {
   constexpr std::string_view plain[] = {"$id", "$uuid", "$reason", "$code", "$content"};
-  if (!x.name.starts_with('$')) return std::nullopt;
-  if (x.name == "$height" || x.name == "$position") {
-    if (is_digits(x.form) && x.form.size() <= 2) return std::nullopt;
-    return "{" + x.name + "} needs its number of digits, such as {" + x.name + ":20}";
+  if (!used.name.starts_with('$')) return std::nullopt;
+  if (used.name == "$height" || used.name == "$position") {
+    if (is_digits(used.form) && used.form.size() <= 2) return std::nullopt;
+    return "{" + used.name + "} needs its number of digits, such as {" + used.name + ":20}";
   }
-  if (x.name == "$time") {
-    if (x.form.find('%') != x.form.npos) return std::nullopt;
+  if (used.name == "$time") {
+    if (used.form.find('%') != used.form.npos) return std::nullopt;
     return "{$time} needs its form, such as {$time:%Y%m%d%H%M%S}";
   }
-  if (std::find(std::begin(plain), std::end(plain), x.name) != std::end(plain)
-      || x.name.starts_with("$event.") || x.name == "$returned"
-      || x.name.starts_with("$returned."))
+  if (std::find(std::begin(plain), std::end(plain), used.name) != std::end(plain)
+      || used.name.starts_with("$event.") || used.name == "$returned"
+      || used.name.starts_with("$returned."))
     return std::nullopt;
-  return "there is no {" + x.name + "}";
+  return "there is no {" + used.name + "}";
 }
 
 std::optional<answer_template> template_at(section& section, std::string_view key) {

@@ -36,8 +36,8 @@ std::shared_ptr<const translation> translation_file(reading& state, const std::s
 
 /// "0.01" is 2.
 std::optional<std::size_t> decimals_of(std::string_view unit) {
-  constexpr std::size_t max_depth = 9;
-  if (!unit.starts_with("0.") || !unit.ends_with('1') || unit.size() > max_depth + 2
+  constexpr std::size_t max_decimals = 9;
+  if (!unit.starts_with("0.") || !unit.ends_with('1') || unit.size() > max_decimals + 2
       || unit.find_first_not_of('0', 2) != unit.size() - 1)
     return std::nullopt;
   return unit.size() - 2;

@@ -205,8 +205,8 @@ result<civil_time> to_utc(const written_time& time, const std::string& zone) {
 }
 
 int utc_offset_s(const std::string& zone, std::int64_t unix_s) {
-  const std::chrono::sys_seconds moment{std::chrono::seconds(unix_s)};
-  return find_zone(zone).value_or(cctz::utc_time_zone()).lookup(moment).offset;
+  const std::chrono::sys_seconds at{std::chrono::seconds(unix_s)};
+  return find_zone(zone).value_or(cctz::utc_time_zone()).lookup(at).offset;
 }
 
 written_time from_utc(const civil_time& utc, const std::string& zone) {

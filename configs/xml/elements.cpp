@@ -6,11 +6,11 @@ namespace tallymesh::configs::xml {
 
 void elements::add(const text::xml_element& root) { add(root, 0); }
 
-void elements::add(const text::xml_element& x, std::size_t parent) {
-  by_name_[x.name].push_back(all_.size());
-  all_.push_back({&x, parent});
+void elements::add(const text::xml_element& element, std::size_t parent) {
+  by_name_[element.name].push_back(all_.size());
+  all_.push_back({&element, parent});
   const auto own = all_.size();
-  for (const auto& each : x.children)
+  for (const auto& each : element.children)
     add(each, own);
 }
 

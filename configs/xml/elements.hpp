@@ -24,7 +24,7 @@ private:
     const text::xml_element* element = nullptr;
     std::size_t parent = 0; ///< index + 1; 0: a root
   };
-  void add(const text::xml_element& x, std::size_t parent);
+  void add(const text::xml_element& element, std::size_t parent);
   bool is_at(std::size_t index, std::string_view path) const;
 
   std::vector<node> all_;

@@ -216,18 +216,18 @@ std::optional<std::string> exchange::unwritable_event(const verdict& result) con
   return std::nullopt;
 }
 
-std::optional<std::string> exchange::value_of(const configs::placeholder& x,
+std::optional<std::string> exchange::value_of(const configs::placeholder& placeholder,
                                               const verdict& verdict) const {
-  if (x.name.starts_with('$')) return node_value_of(x, verdict);
+  if (placeholder.name.starts_with('$')) return node_value_of(placeholder, verdict);
   const auto& codes = mapping_->codes[static_cast<std::size_t>(verdict.code)];
-  if (const auto at = codes.find(x.name); at != codes.end()) {
+  if (const auto at = codes.find(placeholder.name); at != codes.end()) {
     constexpr std::string_view reason = "{$reason}";
     auto text = at->second;
     if (const auto place = text.find(reason); place != text.npos)
       text.replace(place, reason.size(), verdict.reason);
     return text;
   }
-  const auto at = values_.find(x.name);
+  const auto at = values_.find(placeholder.name);
   return at == values_.end() ? std::nullopt : std::optional(at->second);
 }
 

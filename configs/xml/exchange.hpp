@@ -55,7 +55,7 @@ private:
   class reader;
   /// The placeholder of an event whose value XML cannot carry.
   std::optional<std::string> unwritable_event(const verdict& result) const;
-  std::optional<std::string> value_of(const configs::placeholder& x,
+  std::optional<std::string> value_of(const configs::placeholder& placeholder,
                                       const verdict& verdict) const;
   std::optional<std::string> node_value_of(const configs::placeholder& placeholder,
                                            const verdict& verdict) const;

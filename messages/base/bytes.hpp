@@ -29,10 +29,10 @@ inline bytes to_bytes(bytes_view raw) { return {raw.begin(), raw.end()}; }
 inline std::strong_ordering order_of(bytes_view a, bytes_view b) {
   const auto both = std::min(a.size(), b.size());
   std::size_t at = 0;
-  for (std::uint64_t x, y; at + 8 <= both; at += 8) {
-    std::memcpy(&x, a.data() + at, 8);
-    std::memcpy(&y, b.data() + at, 8);
-    if (x != y) return be64toh(x) <=> be64toh(y);
+  for (std::uint64_t word_a, word_b; at + 8 <= both; at += 8) {
+    std::memcpy(&word_a, a.data() + at, 8);
+    std::memcpy(&word_b, b.data() + at, 8);
+    if (word_a != word_b) return be64toh(word_a) <=> be64toh(word_b);
   }
   for (; at < both; ++at)
     if (a[at] != b[at]) return a[at] <=> b[at];

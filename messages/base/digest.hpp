@@ -62,9 +62,9 @@ digest plain_sha256(bytes_view raw);
 
 /// For unordered containers. A digest is uniformly distributed, so its first word is enough.
 struct digest_hash {
-  std::size_t operator()(const digest& x) const noexcept {
+  std::size_t operator()(const digest& key) const noexcept {
     std::size_t word;
-    std::memcpy(&word, x.raw.data(), sizeof word);
+    std::memcpy(&word, key.raw.data(), sizeof word);
     return word;
   }
 };

@@ -59,7 +59,7 @@ static std::string without_escapes(std::string_view text) {
 }
 
 std::optional<std::string_view> repeated_key(std::string_view text) {
-  constexpr std::size_t max_bytes = 256;
+  constexpr std::size_t max_keys = 256;
   std::vector<std::string_view> keys; // of all enclosing objects
   std::vector<std::size_t> objects;   // index in `keys` of the first key of each
   std::list<std::string> decoded;     // keys that are written with escapes
@@ -80,7 +80,7 @@ std::optional<std::string_view> repeated_key(std::string_view text) {
       if (key.find('\\') != key.npos) key = decoded.emplace_back(without_escapes(key));
       const auto own = keys.begin() + static_cast<std::ptrdiff_t>(objects.back());
       if (std::find(own, keys.end(), key) != keys.end()) return spelled;
-      if (keys.size() - objects.back() < max_bytes) keys.push_back(key);
+      if (keys.size() - objects.back() < max_keys) keys.push_back(key);
     }
   }
   return std::nullopt;

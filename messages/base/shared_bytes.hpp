@@ -16,8 +16,9 @@ class shared_bytes {
 public:
   shared_bytes() = default;
   shared_bytes(const shared_bytes&) = default;
-  shared_bytes(shared_bytes&& x) noexcept
-      : data_(std::move(x.data_)), size_(std::exchange(x.size_, 0)) {} // x is empty then
+  /// Leaves `other` empty.
+  shared_bytes(shared_bytes&& other) noexcept
+      : data_(std::move(other.data_)), size_(std::exchange(other.size_, 0)) {}
   shared_bytes(const bytes& original) : shared_bytes(bytes_view(original)) {}
   explicit shared_bytes(bytes_view original)
       : shared_bytes(filled(original.size(), [&](std::uint8_t* to) {
@@ -28,23 +29,23 @@ public:
   static shared_bytes filled(std::size_t size, Fill fill) {
     auto room = std::make_shared_for_overwrite<std::uint8_t[]>(size);
     fill(room.get());
-    shared_bytes x;
-    x.data_ = std::move(room);
-    x.size_ = size;
-    return x;
+    shared_bytes created;
+    created.data_ = std::move(room);
+    created.size_ = size;
+    return created;
   }
 
   /// `part` must lie within these bytes. The result keeps all of them in memory.
   shared_bytes slice(bytes_view part) const {
-    shared_bytes x;
-    x.data_ = {data_, part.data()};
-    x.size_ = part.size();
-    return x;
+    shared_bytes created;
+    created.data_ = {data_, part.data()};
+    created.size_ = part.size();
+    return created;
   }
 
-  shared_bytes& operator=(shared_bytes x) noexcept {
-    data_.swap(x.data_);
-    size_ = x.size_;
+  shared_bytes& operator=(shared_bytes other) noexcept {
+    data_.swap(other.data_);
+    size_ = other.size_;
     return *this;
   }
 

@@ -84,10 +84,10 @@ static void check_map(encoding_reader& in) {
   }
 }
 
-void load(encoding_reader& in, encoded_map& x) {
+void load(encoding_reader& in, encoded_map& map) {
   const auto start = in.rest();
   check_map(in);
-  x = encoded_map::adopt(in.keep(start.first(start.size() - in.left())));
+  map = encoded_map::adopt(in.keep(start.first(start.size() - in.left())));
 }
 
 // --- valid bytes

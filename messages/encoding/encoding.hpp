@@ -30,7 +30,7 @@ struct erasable {
 };
 
 template <class T>
-bytes encode(const T& x);
+bytes encode(const T& object);
 
 /// Allocates at most `raw.size()` times a constant, whatever lengths the input claims.
 /// Errors: malformed, too_large.

@@ -56,14 +56,14 @@ public:
     size_ += part.size();
   }
   template <std::unsigned_integral T>
-  [[gnu::always_inline]] void integer(T x) {
+  [[gnu::always_inline]] void integer(T number) {
     std::uint8_t part[sizeof(T)];
-    write_little_endian(part, x);
+    write_little_endian(part, number);
     raw(part);
   }
-  [[gnu::always_inline]] void length(std::size_t x) {
-    TALLYMESH_INVARIANT(x <= UINT32_MAX);
-    integer(static_cast<std::uint32_t>(x));
+  [[gnu::always_inline]] void length(std::size_t count) {
+    TALLYMESH_INVARIANT(count <= UINT32_MAX);
+    integer(static_cast<std::uint32_t>(count));
   }
 
 private:
@@ -144,73 +144,73 @@ private:
 };
 
 template <class E>
-void save(encoding_writer& out, const closed_enum<E>& x) {
-  out.integer(static_cast<std::uint8_t>(x.value));
+void save(encoding_writer& out, const closed_enum<E>& wrapped) {
+  out.integer(static_cast<std::uint8_t>(wrapped.value));
 }
 template <class E>
-void load(encoding_reader& in, closed_enum<E>& x) {
+void load(encoding_reader& in, closed_enum<E>& wrapped) {
   const auto raw = in.integer<std::uint8_t>();
-  x.value = static_cast<E>(raw);
-  if (!known(x.value)) throw malformed_bytes{"unknown kind"};
+  wrapped.value = static_cast<E>(raw);
+  if (!known(wrapped.value)) throw malformed_bytes{"unknown kind"};
 }
 
 template <std::integral T>
-void save(encoding_writer& out, const T& x) {
+void save(encoding_writer& out, const T& number) {
   if constexpr (std::same_as<T, bool>)
-    out.integer(static_cast<std::uint8_t>(x));
+    out.integer(static_cast<std::uint8_t>(number));
   else
-    out.integer(static_cast<std::make_unsigned_t<T>>(x));
+    out.integer(static_cast<std::make_unsigned_t<T>>(number));
 }
 template <std::integral T>
-void load(encoding_reader& in, T& x) {
+void load(encoding_reader& in, T& number) {
   if constexpr (std::same_as<T, bool>) {
     const auto raw = in.integer<std::uint8_t>();
     if (raw > 1) throw malformed_bytes{"a bool that is neither 0 nor 1"};
-    x = raw == 1;
+    number = raw == 1;
   } else {
-    x = static_cast<T>(in.integer<std::make_unsigned_t<T>>());
+    number = static_cast<T>(in.integer<std::make_unsigned_t<T>>());
   }
 }
 
 template <std::size_t N>
-void save(encoding_writer& out, const std::array<std::uint8_t, N>& x) {
-  out.raw(x);
+void save(encoding_writer& out, const std::array<std::uint8_t, N>& array) {
+  out.raw(array);
 }
 template <std::size_t N>
-void load(encoding_reader& in, std::array<std::uint8_t, N>& x) {
+void load(encoding_reader& in, std::array<std::uint8_t, N>& array) {
   const auto raw = in.raw(N);
-  std::copy(raw.begin(), raw.end(), x.begin());
+  std::copy(raw.begin(), raw.end(), array.begin());
 }
 
-inline void save(encoding_writer& out, const std::string& x) {
-  out.length(x.size());
-  out.raw(as_bytes(x));
+inline void save(encoding_writer& out, const std::string& text) {
+  out.length(text.size());
+  out.raw(as_bytes(text));
 }
 inline std::string_view load_text(encoding_reader& in) {
   const auto text = as_text(in.raw(in.integer<std::uint32_t>()));
   if (!is_utf8(text)) throw malformed_bytes{"text that is not UTF-8"};
   return text;
 }
-inline void load(encoding_reader& in, std::string& x) {
-  x.clear();
-  x.append(load_text(in)); // faster than assign
+inline void load(encoding_reader& in, std::string& text) {
+  text.clear();
+  text.append(load_text(in)); // faster than assign
 }
 
 template <class T>
-void save(encoding_writer& out, const std::vector<T>& x) {
-  out.length(x.size());
+void save(encoding_writer& out, const std::vector<T>& elements) {
+  out.length(elements.size());
   if constexpr (std::same_as<T, std::uint8_t>)
-    out.raw(x);
+    out.raw(elements);
   else
-    for (const auto& each : x)
+    for (const auto& each : elements)
       out(each);
 }
-inline void save(encoding_writer& out, const shared_bytes& x) {
-  out.length(x.size());
-  out.raw(x);
+inline void save(encoding_writer& out, const shared_bytes& content) {
+  out.length(content.size());
+  out.raw(content);
 }
-inline void load(encoding_reader& in, shared_bytes& x) {
-  x = in.keep(in.raw(in.integer<std::uint32_t>()));
+inline void load(encoding_reader& in, shared_bytes& content) {
+  content = in.keep(in.raw(in.integer<std::uint32_t>()));
 }
 
 /// The length of the shortest encoding of a T, which is that of a default-constructed one.
@@ -221,157 +221,159 @@ std::size_t min_encoded_bytes() {
 }
 /// Reads the elements of a list, and calls `accept` after each.
 template <class T, class Accept>
-void load_elements(encoding_reader& in, std::vector<T>& x, Accept accept) {
+void load_elements(encoding_reader& in, std::vector<T>& elements, Accept accept) {
   const auto min_bytes = min_encoded_bytes<T>();
   const auto count = in.reserve(min_bytes);
-  x.clear();
-  x.reserve(count);
+  elements.clear();
+  elements.reserve(count);
   for (std::size_t i = 0; i < count; ++i) {
     in.release(min_bytes);
     const auto before = in.left();
-    in(x.emplace_back());
+    in(elements.emplace_back());
     if (before - in.left() > max_encoded_bytes<T>)
       throw malformed_bytes{make_error(errc::too_large, "an element of a list is too long")};
     accept();
   }
 }
 template <class T>
-void load(encoding_reader& in, std::vector<T>& x) {
+void load(encoding_reader& in, std::vector<T>& elements) {
   if constexpr (std::same_as<T, std::uint8_t>) {
     const auto raw = in.raw(in.integer<std::uint32_t>());
-    x.assign(raw.begin(), raw.end());
+    elements.assign(raw.begin(), raw.end());
   } else {
-    load_elements(in, x, [] {});
+    load_elements(in, elements, [] {});
   }
 }
-inline void load(encoding_reader& in, value_map& x) {
-  load_elements(in, x, [&x] {
-    if (x.size() > 1 && !(x[x.size() - 2].first < x.back().first))
+inline void load(encoding_reader& in, value_map& map) {
+  load_elements(in, map, [&map] {
+    if (map.size() > 1 && !(map[map.size() - 2].first < map.back().first))
       throw malformed_bytes{"map keys out of order"};
   });
 }
 
 template <class T>
-void save(encoding_writer& out, const std::optional<T>& x) {
-  out(x.has_value());
-  if (x) out(*x);
+void save(encoding_writer& out, const std::optional<T>& optional) {
+  out(optional.has_value());
+  if (optional) out(*optional);
 }
 template <class T>
-void load(encoding_reader& in, std::optional<T>& x) {
+void load(encoding_reader& in, std::optional<T>& optional) {
   bool present = false;
   in(present);
   if (present)
-    in(x.emplace());
+    in(optional.emplace());
   else
-    x.reset();
+    optional.reset();
 }
 
 /// Encoded like an optional. For a large member that is rarely present.
 template <class T>
-void save(encoding_writer& out, const std::shared_ptr<const T>& x) {
-  out(x != nullptr);
-  if (x) out(*x);
+void save(encoding_writer& out, const std::shared_ptr<const T>& pointer) {
+  out(pointer != nullptr);
+  if (pointer) out(*pointer);
 }
 template <class T>
-void load(encoding_reader& in, std::shared_ptr<const T>& x) {
+void load(encoding_reader& in, std::shared_ptr<const T>& pointer) {
   std::optional<T> content;
   in(content);
-  x = content ? std::make_shared<const T>(std::move(*content)) : nullptr;
+  pointer = content ? std::make_shared<const T>(std::move(*content)) : nullptr;
 }
 
 template <class A, class B>
-void save(encoding_writer& out, const std::pair<A, B>& x) {
-  out(x.first, x.second);
+void save(encoding_writer& out, const std::pair<A, B>& pair) {
+  out(pair.first, pair.second);
 }
 template <class A, class B>
-void load(encoding_reader& in, std::pair<A, B>& x) {
-  in(x.first, x.second);
+void load(encoding_reader& in, std::pair<A, B>& pair) {
+  in(pair.first, pair.second);
 }
 
 template <class... Ts>
-void save(encoding_writer& out, const std::variant<Ts...>& x) {
-  out.integer(static_cast<std::uint8_t>(x.index()));
-  std::visit([&](const auto& each) { out(each); }, x);
+void save(encoding_writer& out, const std::variant<Ts...>& variant) {
+  out.integer(static_cast<std::uint8_t>(variant.index()));
+  std::visit([&](const auto& each) { out(each); }, variant);
 }
 template <std::size_t I = 0, class... Ts>
-void load_alternative(encoding_reader& in, std::variant<Ts...>& x, std::size_t index) {
+void load_alternative(encoding_reader& in, std::variant<Ts...>& variant, std::size_t index) {
   if constexpr (I < sizeof...(Ts)) {
     if (index == I)
-      in(x.template emplace<I>());
+      in(variant.template emplace<I>());
     else
-      load_alternative<I + 1>(in, x, index);
+      load_alternative<I + 1>(in, variant, index);
   } else {
     throw malformed_bytes{"unknown kind"};
   }
 }
 template <class... Ts>
-void load(encoding_reader& in, std::variant<Ts...>& x) {
-  load_alternative(in, x, in.integer<std::uint8_t>());
+void load(encoding_reader& in, std::variant<Ts...>& variant) {
+  load_alternative(in, variant, in.integer<std::uint8_t>());
 }
 
 inline void save(encoding_writer&, const std::monostate&) {}
 inline void load(encoding_reader&, std::monostate&) {}
 
-inline void save(encoding_writer& out, const decimal& x) { out(x.units, x.scale); }
-inline void load(encoding_reader& in, decimal& x) {
-  in(x.units, x.scale);
-  if (x.scale > decimal::max_scale) throw malformed_bytes{"decimal scale above 18"};
+inline void save(encoding_writer& out, const decimal& number) {
+  out(number.units, number.scale);
+}
+inline void load(encoding_reader& in, decimal& number) {
+  in(number.units, number.scale);
+  if (number.scale > decimal::max_scale) throw malformed_bytes{"decimal scale above 18"};
 }
 
-inline void save(encoding_writer& out, const value& x) { out(x.data); }
-inline void load(encoding_reader& in, value& x) {
+inline void save(encoding_writer& out, const value& typed) { out(typed.data); }
+inline void load(encoding_reader& in, value& typed) {
   const encoding_reader::nesting guard(in);
-  in(x.data);
+  in(typed.data);
 }
 
-inline void save(encoding_writer& out, const encoded_map& x) { out.raw(x.encoding()); }
+inline void save(encoding_writer& out, const encoded_map& map) { out.raw(map.encoding()); }
 /// Accepts exactly what the decoder of a value_map accepts.
-void load(encoding_reader& in, encoded_map& x);
+void load(encoding_reader& in, encoded_map& map);
 
 /// Arguments and events: 0 and the content, or 1 and what remains after erasure.
 template <class T, class Erased>
-void save(encoding_writer& out, const erasable<T, Erased>& x) {
-  out(x.erased.has_value());
-  if (x.erased)
-    out(*x.erased);
+void save(encoding_writer& out, const erasable<T, Erased>& field) {
+  out(field.erased.has_value());
+  if (field.erased)
+    out(*field.erased);
   else
-    out(x.content);
+    out(field.content);
 }
 template <class T, class Erased>
-void load(encoding_reader& in, erasable<T, Erased>& x) {
+void load(encoding_reader& in, erasable<T, Erased>& field) {
   bool erased = false;
   in(erased);
-  x.erased.reset();
-  x.content = {};
+  field.erased.reset();
+  field.content = {};
   if (erased)
-    in(x.erased.emplace());
+    in(field.erased.emplace());
   else
-    in(x.content);
+    in(field.content);
 }
 
 /// A row before or after a change: 0 if there is none; 1 and the row; 2 and its digest.
 template <class Erased>
-void save(encoding_writer& out, const erasable<std::optional<shared_bytes>, Erased>& x) {
-  out.integer(static_cast<std::uint8_t>(x.erased ? 2 : x.content ? 1 : 0));
-  if (x.erased)
-    out(*x.erased);
-  else if (x.content)
-    out(*x.content);
+void save(encoding_writer& out, const erasable<std::optional<shared_bytes>, Erased>& field) {
+  out.integer(static_cast<std::uint8_t>(field.erased ? 2 : field.content ? 1 : 0));
+  if (field.erased)
+    out(*field.erased);
+  else if (field.content)
+    out(*field.content);
 }
 template <class Erased>
-void load(encoding_reader& in, erasable<std::optional<shared_bytes>, Erased>& x) {
-  x.content.reset();
-  x.erased.reset();
+void load(encoding_reader& in, erasable<std::optional<shared_bytes>, Erased>& field) {
+  field.content.reset();
+  field.erased.reset();
   const auto form = in.integer<std::uint8_t>();
   if (form > 2) throw malformed_bytes{"unknown form of a row"};
-  if (form == 1) in(x.content.emplace());
-  if (form == 2) in(x.erased.emplace());
+  if (form == 1) in(field.content.emplace());
+  if (form == 2) in(field.erased.emplace());
 }
 
 template <class T>
-bytes encode(const T& x) {
+bytes encode(const T& object) {
   encoding_writer writer;
-  writer(x);
+  writer(object);
   return writer.copy();
 }
 
@@ -387,10 +389,10 @@ template <class T>
 result<T> decode(bytes_view raw) {
   try {
     encoding_reader reader(raw);
-    T x;
-    reader(x);
+    T object;
+    reader(object);
     if (reader.left() != 0) throw malformed_bytes{"trailing bytes"};
-    return result<T>(std::move(x));
+    return result<T>(std::move(object));
   } catch (malformed_bytes& refused) {
     return std::move(refused.why);
   }

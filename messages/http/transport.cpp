@@ -40,8 +40,9 @@ private:
 
 class through_tls final : public transport {
 public:
-  through_tls(tcp::socket socket, std::shared_ptr<ssl::context> with, const std::string& server)
-      : context_(std::move(with)), stream_(std::move(socket), *context_),
+  through_tls(tcp::socket socket, std::shared_ptr<ssl::context> context,
+              const std::string& server)
+      : context_(std::move(context)), stream_(std::move(socket), *context_),
         is_client_(!server.empty()) {
     if (!is_client_) return;
     error_code is_name;
@@ -91,9 +92,10 @@ std::unique_ptr<transport> plain_transport(tcp::socket socket) {
   return std::make_unique<plain>(std::move(socket));
 }
 
-std::unique_ptr<transport> tls_transport(tcp::socket socket, std::shared_ptr<ssl::context> with,
+std::unique_ptr<transport> tls_transport(tcp::socket socket,
+                                         std::shared_ptr<ssl::context> context,
                                          const std::string& server) {
-  return std::make_unique<through_tls>(std::move(socket), std::move(with), server);
+  return std::make_unique<through_tls>(std::move(socket), std::move(context), server);
 }
 
 result<std::shared_ptr<ssl::context>> client_tls(const std::string& authorities) {

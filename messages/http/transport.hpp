@@ -38,7 +38,7 @@ std::unique_ptr<transport> plain_transport(boost::asio::ip::tcp::socket socket);
 /// `server`: the host name that a client expects in the certificate; empty for the server's
 /// side.
 std::unique_ptr<transport> tls_transport(boost::asio::ip::tcp::socket socket,
-                                         std::shared_ptr<boost::asio::ssl::context> with,
+                                         std::shared_ptr<boost::asio::ssl::context> context,
                                          const std::string& server = {});
 
 /// TLS 1.2 or later for a client that trusts the authorities in this PEM file, or else those of

@@ -16,23 +16,23 @@ void answer::serialize(Archive& a) {
   a(number, last, failure, body);
 }
 
-std::string_view to_string(topic x) {
+std::string_view to_string(topic about) {
   static constexpr std::string_view names[] = {
       "hello",  "tree", "actor",     "mailbox",  "state",  "links",     "consensus", "mempool",
       "ledger", "rows", "contracts", "evidence", "config", "operation", "logs",      "trace",
       "stop",   "kill", "restart",   "pause",    "resume", "log level", "fault"};
   static_assert(std::size(names) == static_cast<std::size_t>(topic::fault) + 1);
-  return names[static_cast<std::size_t>(x)];
+  return names[static_cast<std::size_t>(about)];
 }
 
-std::string_view to_string(role x) { return x == role::control ? "control" : "read"; }
+std::string_view to_string(role rights) { return rights == role::control ? "control" : "read"; }
 
-bytes make_frame(const question& x) { return encode(x); }
+bytes make_frame(const question& asked) { return encode(asked); }
 
-bytes make_frame(const answer& x) {
-  auto frame = encode(x);
+bytes make_frame(const answer& reply) {
+  auto frame = encode(reply);
   if (frame.size() <= max_answer_bytes) return frame;
-  return encode(answer{x.number,
+  return encode(answer{reply.number,
                        true,
                        "the answer would be larger than "
                            + std::to_string(max_answer_bytes / 1024)

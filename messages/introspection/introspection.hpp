@@ -35,13 +35,13 @@ enum class topic : std::uint8_t {
   fault,
 };
 constexpr bool known(topic x) { return x <= topic::fault; }
-constexpr bool needs_control(topic x) { return x >= topic::kill; }
-std::string_view to_string(topic x);
+constexpr bool needs_control(topic about) { return about >= topic::kill; }
+std::string_view to_string(topic about);
 
 /// The rights of an operator.
 enum class role : std::uint8_t { read, control };
 constexpr bool known(role x) { return x <= role::control; }
-std::string_view to_string(role x);
+std::string_view to_string(role rights);
 
 constexpr std::size_t max_question_bytes = 4 * 1024;
 constexpr std::size_t max_answer_bytes = 256 * 1024;
@@ -65,9 +65,9 @@ struct answer {
   void serialize(Archive& a);
 };
 
-bytes make_frame(const question& x);
+bytes make_frame(const question& asked);
 /// An answer that would be too large is replaced by a failure that says so.
-bytes make_frame(const answer& x);
+bytes make_frame(const answer& reply);
 
 struct answer_head {
   std::uint32_t number = 0;

@@ -17,23 +17,25 @@ public:
 
   /// `Details`: receipt or shown_details.
   template <class Details>
-  digest details(const part_salt& salt, const Details& x, const std::optional<digest>& events) {
-    return leaf(salt, x.detail, x.step, x.gas, x.effects, events);
+  digest details(const part_salt& salt, const Details& source,
+                 const std::optional<digest>& events) {
+    return leaf(salt, source.detail, source.step, source.gas, source.effects, events);
   }
 
   /// `Change`: change or shown_change.
   template <class Change>
-  digest change(const part_salt& salt, const Change& x, const std::optional<digest>& row) {
-    return x.migration ? leaf(salt, x.table, x.key, row, *x.migration)
-                       : leaf(salt, x.table, x.key, row);
+  digest change(const part_salt& salt, const Change& source, const std::optional<digest>& row) {
+    return source.migration ? leaf(salt, source.table, source.key, row, *source.migration)
+                            : leaf(salt, source.table, source.key, row);
   }
 
   /// `Facts`: receipt or operation_facts.
   template <class Facts>
-  digest receipt(const Facts& x, std::uint32_t changes, const digest& request,
+  digest receipt(const Facts& facts, std::uint32_t changes, const digest& request,
                  const digest& details, const digest& changes_root) {
-    return leaf(x.id, x.position, x.author, x.author_party, x.author_key,
-                static_cast<std::uint8_t>(x.result), changes, request, details, changes_root);
+    return leaf(facts.id, facts.position, facts.author, facts.author_party, facts.author_key,
+                static_cast<std::uint8_t>(facts.result), changes, request, details,
+                changes_root);
   }
 
   template <class... Parts>
@@ -64,8 +66,8 @@ std::optional<digest> digest_of_row(const std::optional<shared_bytes>& row,
   return row ? row_digest(*row) : erased;
 }
 
-std::optional<digest> digest_of_events(const receipt& x) {
-  return x.events.empty() ? x.events_erased : events_digest(x.events);
+std::optional<digest> digest_of_events(const receipt& listed) {
+  return listed.events.empty() ? listed.events_erased : events_digest(listed.events);
 }
 
 std::vector<digest> path_among(std::span<const digest> all, std::span<const known_leaf> shown) {
@@ -199,23 +201,26 @@ part_salt block_tree::salt_of(salt_use use, std::uint32_t index) const {
 
 operation_proof block_tree::prove_operation(disclosure disclosed) const {
   const auto index = disclosed.receipt;
-  const auto& x = executed_.receipts.at(index);
+  const auto& listed = executed_.receipts.at(index);
   const auto [first, end] = changes_of(index);
-  operation_proof proof{
-      index, {x.id, x.position, x.author, x.author_party, x.author_key, x.result, end - first}};
+  operation_proof proof{index,
+                        {listed.id, listed.position, listed.author, listed.author_party,
+                         listed.author_key, listed.result, end - first}};
   part_hasher hasher;
   if (const auto salt = salt_of(salt_use::request, index); disclosed.request) {
     disclosed.request->salt = salt;
     proof.request = std::move(*disclosed.request);
   } else {
-    proof.request = hasher.request(salt, x.request);
+    proof.request = hasher.request(salt, listed.request);
   }
   if (const auto salt = salt_of(salt_use::details, index); disclosed.has_details) {
-    TALLYMESH_INVARIANT(!x.events_erased);
-    auto events = x.events.empty() ? std::nullopt : std::optional(encode_all(x.events));
-    proof.details = shown_details{salt, x.detail, x.step, x.gas, x.effects, std::move(events)};
+    TALLYMESH_INVARIANT(!listed.events_erased);
+    auto events =
+        listed.events.empty() ? std::nullopt : std::optional(encode_all(listed.events));
+    proof.details = shown_details{salt,       listed.detail,  listed.step,
+                                  listed.gas, listed.effects, std::move(events)};
   } else {
-    proof.details = hasher.details(salt, x, digest_of_events(x));
+    proof.details = hasher.details(salt, listed, digest_of_events(listed));
   }
   std::vector<known_leaf> shown;
   for (const auto place : disclosed.changes) {
@@ -245,8 +250,8 @@ block_proof block_tree::prove(std::vector<disclosure> wanted) const {
 
 namespace tallymesh {
 
-digest execution_digest(const execution& x) {
-  return proofs::block_tree(x).entry().leaf_hash();
+digest execution_digest(const execution& executed) {
+  return proofs::block_tree(executed).entry().leaf_hash();
 }
 
 } // namespace tallymesh

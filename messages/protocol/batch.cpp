@@ -71,9 +71,9 @@ public:
     arguments_.reserve(count);
   }
 
-  /// `encoded`: the encoding of `x`.
-  void add(const operation& x, bytes_view encoded) {
-    const auto summary = summarize(x, encoded);
+  /// `encoded`: the encoding of `added`.
+  void add(const operation& added, bytes_view encoded) {
+    const auto summary = summarize(added, encoded);
     const std::size_t arguments_bytes = summary.arguments.size_bytes;
     if (arguments_bytes < min_arguments_bytes)
       throw malformed_bytes{"the stated length of erased arguments is impossible"};
@@ -83,18 +83,18 @@ public:
       throw malformed_bytes{make_error(errc::too_large, "an operation exceeds 256 KiB")};
     arguments_.push_back(summary.arguments);
     full_bytes_ += full;
-    erased_ += x.erased ? 1 : 0;
+    erased_ += added.erased ? 1 : 0;
     covered_.raw(summary.head);
     covered_(summary.arguments);
   }
 
-  /// `x` must have its body.
-  void move_into(sealed_batch& x) {
-    x.id = hash(digest_kind::batch,
-                {bytes_view(x.body).first(batch_header_bytes), covered_.written()});
-    x.erased = erased_;
-    x.full_bytes = batch_header_bytes + 4 + full_bytes_;
-    x.arguments = std::move(arguments_);
+  /// `sealed` must have its body.
+  void move_into(sealed_batch& sealed) {
+    sealed.id = hash(digest_kind::batch,
+                     {bytes_view(sealed.body).first(batch_header_bytes), covered_.written()});
+    sealed.erased = erased_;
+    sealed.full_bytes = batch_header_bytes + 4 + full_bytes_;
+    sealed.arguments = std::move(arguments_);
   }
 
 private:
@@ -152,9 +152,9 @@ sealed_batch write_batch(batch content) {
 } // namespace
 
 batch_ptr seal(const credentials& signer, batch content) {
-  auto x = write_batch(std::move(content));
-  x.signed_by = signer.make(item_kind::batch, x.content.seq, x.id).signed_by;
-  return std::make_shared<const sealed_batch>(std::move(x));
+  auto sealed = write_batch(std::move(content));
+  sealed.signed_by = signer.make(item_kind::batch, sealed.content.seq, sealed.id).signed_by;
+  return std::make_shared<const sealed_batch>(std::move(sealed));
 }
 
 result<batch_ptr> open_batch(shared_bytes body, const signature& signed_by) {
@@ -192,10 +192,10 @@ batch_ptr erase_arguments(const sealed_batch& original, std::span<const std::uin
     operation.author_signature.reset();
     operation.salt = {};
   }
-  auto x = write_batch(std::move(content));
-  TALLYMESH_INVARIANT(x.id == original.id); // because the encoding is canonical
-  x.signed_by = original.signed_by;
-  return std::make_shared<const sealed_batch>(std::move(x));
+  auto sealed = write_batch(std::move(content));
+  TALLYMESH_INVARIANT(sealed.id == original.id); // because the encoding is canonical
+  sealed.signed_by = original.signed_by;
+  return std::make_shared<const sealed_batch>(std::move(sealed));
 }
 
 batch_ptr merge_erased(const sealed_batch& one, const sealed_batch& other) {

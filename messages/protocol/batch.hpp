@@ -45,8 +45,8 @@ account_id author_of(const operation& operation, node_index lane);
 /// O. Kaser, "Strongly universal string hashing is fast", 2014.
 struct id_hash {
   std::size_t operator()(const operation_id& id, const account_id& author = {}) const;
-  std::size_t operator()(const std::pair<operation_id, account_id>& x) const {
-    return (*this)(x.first, x.second);
+  std::size_t operator()(const std::pair<operation_id, account_id>& key) const {
+    return (*this)(key.first, key.second);
   }
 };
 

@@ -41,11 +41,11 @@ credentials voter_set::verifier(const digest& chain) const {
           }};
 }
 
-static bool can_follow(const voter_set& x, const voter_set& before) {
-  const auto& all = x.voters;
-  return x.epoch == before.epoch + 1 && !all.empty() && all.size() <= limits::max_nodes
-         && x.lanes >= before.lanes && x.lanes <= limits::max_members
-         && all.back().number < x.lanes
+static bool can_follow(const voter_set& next, const voter_set& before) {
+  const auto& all = next.voters;
+  return next.epoch == before.epoch + 1 && !all.empty() && all.size() <= limits::max_nodes
+         && next.lanes >= before.lanes && next.lanes <= limits::max_members
+         && all.back().number < next.lanes
          && std::ranges::adjacent_find(all, std::greater_equal(), &voter_set::voter::number)
                 == all.end();
 }
@@ -88,36 +88,36 @@ const recovery_plan* find_plan(std::span<const recovery_plan> accepted, std::uin
   return found == accepted.end() ? nullptr : &*found;
 }
 
-bool departs_from(std::span<const recovery_plan> accepted, const sealed_block& x) {
-  const auto* plan = find_plan(accepted, x.content.epoch);
-  if (!plan) return x.content.is_recovery();
-  return (x.content.closes || x.content.height > plan->base_height())
-         && x.id != plan->block->id;
+bool departs_from(std::span<const recovery_plan> accepted, const sealed_block& final_block) {
+  const auto* plan = find_plan(accepted, final_block.content.epoch);
+  if (!plan) return final_block.content.is_recovery();
+  return (final_block.content.closes || final_block.content.height > plan->base_height())
+         && final_block.id != plan->block->id;
 }
 
 /// S30.4: a recovery has no signatures of a quorum, so anyone could make one up. Its handover
 /// is valid only if it is exactly that of a plan which the operator has accepted.
-static result<void> verify_consent(const handover& x, const voter_set& before,
+static result<void> verify_consent(const handover& ended, const voter_set& before,
                                    std::span<const recovery_plan> accepted) {
   const auto* plan = find_plan(accepted, before.epoch);
-  if (plan && encode(x) == encode(plan->as_handover())) return {};
+  if (plan && encode(ended) == encode(plan->as_handover())) return {};
   return make_error(
       errc::forbidden,
       "epoch " + std::to_string(before.epoch) + " was ended by the recovery "
-          + x.proof.blocks[0]->id.fingerprint()
+          + ended.proof.blocks[0]->id.fingerprint()
           + ", which genesis.toml does not accept; only if the operators have "
             "agreed on it, run `tally node recover accept`, or copy their genesis.toml");
 }
 
-result<void> verify(const handover& x, const voter_set& before, const digest& chain,
+result<void> verify(const handover& ended, const voter_set& before, const digest& chain,
                     std::span<const recovery_plan> accepted) {
-  const auto& [blocks, finalization] = x.proof;
-  if (!can_follow(x.next, before))
+  const auto& [blocks, finalization] = ended.proof;
+  if (!can_follow(ended.next, before))
     return make_error(errc::malformed,
                       "expected the voters of epoch " + std::to_string(before.epoch + 1));
   if (!blocks.empty() && blocks[0]->content.is_recovery())
-    return verify_consent(x, before, accepted);
-  const auto next = x.next.id();
+    return verify_consent(ended, before, accepted);
+  const auto next = ended.next.id();
   if (blocks.empty() || blocks.size() > 2 || blocks[0]->content.closes != closing{next, {}}
       || (blocks.size() == 2 && blocks[1]->content.closes != closing{next, blocks[0]->id}))
     return make_error(errc::malformed, "the closing block does not name these voters");
@@ -126,11 +126,13 @@ result<void> verify(const handover& x, const voter_set& before, const digest& ch
   return verify(finalization, before.validators(chain), before.verifier(chain));
 }
 
-bool departs_from(std::span<const handover> trusted, const sealed_block& x) {
-  const auto end = std::ranges::partition_point(
-      trusted, [&](const handover& each) { return each.next.epoch <= x.content.epoch; });
-  return end != trusted.end() && (x.content.closes || x.content.height >= end->height())
-         && x.id != end->proof.blocks.front()->id;
+bool departs_from(std::span<const handover> trusted, const sealed_block& final_block) {
+  const auto end = std::ranges::partition_point(trusted, [&](const handover& each) {
+    return each.next.epoch <= final_block.content.epoch;
+  });
+  return end != trusted.end()
+         && (final_block.content.closes || final_block.content.height >= end->height())
+         && final_block.id != end->proof.blocks.front()->id;
 }
 
 std::uint32_t first_epoch_of(node_index node, const public_key& link_key,
@@ -159,14 +161,14 @@ static result<handover> read_handover(std::string_view line, const voter_set& be
   if (line.ends_with('\r')) line.remove_suffix(1);
   const auto raw = from_hex(line);
   if (!raw) return make_error(errc::malformed, "expected hexadecimal digits");
-  TALLYMESH_TRY(auto x, decode<handover>(*raw));
-  TALLYMESH_CHECK(verify(x, before, chain, accepted));
-  if (departs_from(accepted, *x.proof.blocks[0]))
+  TALLYMESH_TRY(auto ended, decode<handover>(*raw));
+  TALLYMESH_CHECK(verify(ended, before, chain, accepted));
+  if (departs_from(accepted, *ended.proof.blocks[0]))
     return make_error(errc::forbidden,
-                      "epoch " + std::to_string(x.next.epoch)
+                      "epoch " + std::to_string(ended.next.epoch)
                           + " is void, because the recovery in genesis.toml has given it up; a "
                             "node must run `tally node recover accept`");
-  return x;
+  return ended;
 }
 
 result<std::vector<handover>> read_handovers(std::string_view text, const voter_set& first,

@@ -121,19 +121,19 @@ struct recovery_plan {
 /// Null if no plan ends this epoch.
 const recovery_plan* find_plan(std::span<const recovery_plan> accepted, std::uint32_t epoch);
 
-/// Checks that the voters of `before` have closed their epoch with `x.next`, or that an
+/// Checks that the voters of `before` have closed their epoch with `ended.next`, or that an
 /// accepted plan does. Errors: malformed, bad_signature, forbidden (a plan that is not
 /// accepted).
-result<void> verify(const handover& x, const voter_set& before, const digest& chain,
+result<void> verify(const handover& ended, const voter_set& before, const digest& chain,
                     std::span<const recovery_plan> accepted = {});
 
-/// S30.7: true if the final block `x` is in the part of its epoch that a plan has given up, or
+/// S30.7: true if `final_block` is in the part of its epoch that a plan has given up, or
 /// is the block of another plan.
-bool departs_from(std::span<const recovery_plan> accepted, const sealed_block& x);
+bool departs_from(std::span<const recovery_plan> accepted, const sealed_block& final_block);
 
-/// S29: true if the final block `x` closes its epoch differently than `trusted`, or continues
+/// S29: true if `final_block` closes its epoch differently than `trusted`, or continues
 /// it beyond its end. `trusted`: ascending.
-bool departs_from(std::span<const handover> trusted, const sealed_block& x);
+bool departs_from(std::span<const handover> trusted, const sealed_block& final_block);
 
 /// S25.2: the first epoch in which `node` has a vote key that it offered with `link_key`.
 /// UINT32_MAX if there is none.

@@ -34,16 +34,16 @@ bool is_native_action(std::string_view name) {
 }
 
 bytes_view part_of(const encoded_map& arguments) {
-  const auto given = map_view(arguments).find("part_of");
-  return holds<bytes>(given) && content_of(given).size() == sizeof(operation_id)
-             ? content_of(given)
+  const auto encoded = map_view(arguments).find("part_of");
+  return holds<bytes>(encoded) && content_of(encoded).size() == sizeof(operation_id)
+             ? content_of(encoded)
              : bytes_view();
 }
 
 std::vector<operation_step> transaction_steps(const encoded_map& arguments) {
-  const map_view given(arguments);
+  const map_view entries(arguments);
   const std::size_t others = !part_of(arguments).empty() + (order_size(arguments) > 0);
-  const auto list = given.size() == 1 + others ? given.find("steps") : bytes_view();
+  const auto list = entries.size() == 1 + others ? entries.find("steps") : bytes_view();
   if (!holds<value_list>(list) || length_of(list) > limits::max_transaction_steps) return {};
   std::vector<operation_step> steps;
   for (auto rest = content_of(list); !rest.empty();) {
@@ -131,9 +131,9 @@ digest origin_digest(const digest& chain, std::span<const operation> forwarded,
   encoding_writer out;
   out(forwarded.front().carried->node);
   for (std::size_t i = 0; i < forwarded.size(); ++i) {
-    const auto& x = forwarded[i];
-    out(x.id, x.contract, x.action, x.author, x.valid_until_ms, x.home,
-        arguments.empty() ? remains_of(x) : arguments[i]);
+    const auto& carried = forwarded[i];
+    out(carried.id, carried.contract, carried.action, carried.author, carried.valid_until_ms,
+        carried.home, arguments.empty() ? remains_of(carried) : arguments[i]);
   }
   return hash(digest_kind::origin_signature, {chain.raw, out.written()});
 }

@@ -29,8 +29,8 @@ bytes_view row_set::condition_of(std::size_t row) const {
 
 std::size_t set_size(std::string_view action, const encoded_map& arguments) {
   constexpr std::size_t min_arguments = 4;
-  const map_view given(arguments);
-  if (given.size() < min_arguments || name_of_rows(action).empty()) return 0;
+  const map_view entries(arguments);
+  if (entries.size() < min_arguments || name_of_rows(action).empty()) return 0;
   // We need only the length of the list. map_view::find would also walk through all rows to
   // find its end.
   for (auto rest = arguments.encoding().subspan(4); !rest.empty(); take_value(rest)) {

@@ -32,7 +32,9 @@ struct row_set {
 
 /// The number of rows; 0 if this is no set. Checks nothing else.
 std::size_t set_size(std::string_view action, const encoded_map& arguments);
-inline bool is_row_set(const operation& x) { return set_size(x.action, x.arguments) > 0; }
+inline bool is_row_set(const operation& operation) {
+  return set_size(operation.action, operation.arguments) > 0;
+}
 /// For quotas, each row of a set or an order counts as an operation (S32.1, S33.2). At least 1.
 std::size_t rows_in(const operation& operation);
 

@@ -5,11 +5,11 @@
 
 namespace tallymesh {
 
-std::string_view to_string(item_kind x) {
+std::string_view to_string(item_kind kind) {
   static constexpr std::string_view names[] = {"batch",   "proposal",   "notarize",
                                                "nullify", "finalize",   "attestation",
                                                "erasure", "consistency"};
-  return known(x) ? names[static_cast<std::size_t>(x) - 1] : "unknown";
+  return known(kind) ? names[static_cast<std::size_t>(kind) - 1] : "unknown";
 }
 
 bytes signing_bytes(const signing_domain& domain, item_kind kind, node_index signer,
@@ -30,9 +30,10 @@ signed_item credentials::make(item_kind kind, std::uint64_t position,
           sign(signing_bytes(domain, kind, self, position, subject))};
 }
 
-bool credentials::check(const signed_item& x) const {
-  return verify(x.signer, signing_bytes(domain, x.kind, x.signer, x.position, x.subject),
-                x.signed_by);
+bool credentials::check(const signed_item& item) const {
+  return verify(item.signer,
+                signing_bytes(domain, item.kind, item.signer, item.position, item.subject),
+                item.signed_by);
 }
 
 credentials ed25519_credentials(node_index self, signing_domain domain, signing_key key,
@@ -46,9 +47,9 @@ credentials ed25519_credentials(node_index self, signing_domain domain, signing_
 
 /// Whether an honest node signs only one digest of this kind for a position. Only then are two
 /// different ones evidence against it.
-static bool is_signed_once(item_kind x) {
-  return x == item_kind::batch || x == item_kind::proposal || x == item_kind::notarize
-         || x == item_kind::finalize;
+static bool is_signed_once(item_kind kind) {
+  return kind == item_kind::batch || kind == item_kind::proposal || kind == item_kind::notarize
+         || kind == item_kind::finalize;
 }
 
 bool contradicts(const signed_item& a, const signed_item& b) {

@@ -26,10 +26,10 @@ enum class item_kind : std::uint8_t {
   erasure = 7,     ///< position: height of the erasure; the digest is that of the erasure
   consistency = 8, ///< position: height; the digest is that of a certified_table
 };
-constexpr bool known(item_kind x) {
-  return x >= item_kind::batch && x <= item_kind::consistency;
+constexpr bool known(item_kind kind) {
+  return kind >= item_kind::batch && kind <= item_kind::consistency;
 }
-std::string_view to_string(item_kind x);
+std::string_view to_string(item_kind kind);
 
 /// The mesh and the epoch in which a signature is valid.
 struct signing_domain {
@@ -65,7 +65,7 @@ struct credentials {
   std::function<bool(node_index, bytes_view, const signature&)> verify;
 
   signed_item make(item_kind kind, std::uint64_t position, const digest& subject) const;
-  bool check(const signed_item& x) const;
+  bool check(const signed_item& item) const;
 };
 
 /// Ed25519 by `key`; `nodes[i]` is node i's public vote key.

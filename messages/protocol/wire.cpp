@@ -21,31 +21,33 @@ std::size_t min_encoded_bytes<proven_blocks::entry>() {
 
 // Batches and blocks are sent as the exact bytes that were signed.
 
-static void save(encoding_writer& out, const batch_ptr& x) { out(x->body, x->signed_by); }
-static void load(encoding_reader& in, batch_ptr& x) {
+static void save(encoding_writer& out, const batch_ptr& sealed) {
+  out(sealed->body, sealed->signed_by);
+}
+static void load(encoding_reader& in, batch_ptr& sealed) {
   shared_bytes body;
   signature signed_by;
   in(body, signed_by);
   auto opened = open_batch(std::move(body), signed_by);
   if (!opened) throw malformed_bytes{opened.error()};
-  x = std::move(*opened);
+  sealed = std::move(*opened);
 }
 
-static void save(encoding_writer& out, const block_ptr& x) {
-  out(x->body, x->leader, x->signed_by);
+static void save(encoding_writer& out, const block_ptr& sealed) {
+  out(sealed->body, sealed->leader, sealed->signed_by);
 }
-static void load(encoding_reader& in, block_ptr& x) {
+static void load(encoding_reader& in, block_ptr& sealed) {
   bytes body;
   node_index leader = 0;
   signature signed_by;
   in(body, leader, signed_by);
   auto opened = open_block(std::move(body), leader, signed_by);
   if (!opened) throw malformed_bytes{opened.error()};
-  x = std::move(*opened);
+  sealed = std::move(*opened);
 }
 
-std::string_view name_of(const wire_message& x) {
-  return name_of_kind(static_cast<std::uint8_t>(x.index()));
+std::string_view name_of(const wire_message& message) {
+  return name_of_kind(static_cast<std::uint8_t>(message.index()));
 }
 
 std::string_view name_of_kind(std::uint8_t kind) {
@@ -77,89 +79,97 @@ std::string_view name_of_kind(std::uint8_t kind) {
   return kind < std::size(names) ? names[kind] : "unknown";
 }
 
-bool is_about_history(const wire_message& x) {
-  return std::holds_alternative<fetch_batches>(x) || std::holds_alternative<fetched_batches>(x)
-         || std::holds_alternative<fetch_block>(x) || std::holds_alternative<fetched_block>(x)
-         || std::holds_alternative<fetch_range>(x) || std::holds_alternative<fetched_range>(x)
-         || std::holds_alternative<fetch_execution>(x)
-         || std::holds_alternative<fetched_execution>(x);
+bool is_about_history(const wire_message& message) {
+  return std::holds_alternative<fetch_batches>(message)
+         || std::holds_alternative<fetched_batches>(message)
+         || std::holds_alternative<fetch_block>(message)
+         || std::holds_alternative<fetched_block>(message)
+         || std::holds_alternative<fetch_range>(message)
+         || std::holds_alternative<fetched_range>(message)
+         || std::holds_alternative<fetch_execution>(message)
+         || std::holds_alternative<fetched_execution>(message);
 }
 
 // These check form only. The machines check signers, views and digests.
 
-static result<void> check_form(const certificate& x) {
-  if (x.votes.size() > limits::max_nodes)
+static result<void> check_form(const certificate& message) {
+  if (message.votes.size() > limits::max_nodes)
     return make_error(errc::too_large, "a certificate with more than 128 votes");
   return {};
 }
-static result<void> check_form(const vote& x) {
-  const bool null = x.kind == item_kind::nullify;
-  if (!null && x.kind != item_kind::notarize && x.kind != item_kind::finalize)
+static result<void> check_form(const vote& message) {
+  const bool null = message.kind == item_kind::nullify;
+  if (!null && message.kind != item_kind::notarize && message.kind != item_kind::finalize)
     return make_error(errc::malformed, "a vote of an invalid kind");
-  if (null != x.subject.is_zero())
+  if (null != message.subject.is_zero())
     return make_error(errc::malformed, "a vote whose digest does not match its kind");
   return {};
 }
-static result<void> check_form(const have_message& x) {
-  if (x.tips.size() > limits::max_nodes)
+static result<void> check_form(const have_message& message) {
+  if (message.tips.size() > limits::max_nodes)
     return make_error(errc::too_large, "more than 128 lane tips");
   return {};
 }
-static result<void> check_form(const proposal& x) {
-  if (x.justification.size() > limits::max_justification)
+static result<void> check_form(const proposal& message) {
+  if (message.justification.size() > limits::max_justification)
     return make_error(errc::too_large, "a proposal with more than 65 certificates");
-  for (const auto& each : x.justification)
+  for (const auto& each : message.justification)
     if (auto form = check_form(each); !form) return form;
   return {};
 }
-static result<void> check_form(const fetched_range& x) { return check_form(x.finalization); }
-static result<void> check_form(const attestation& x) {
-  if (x.item.kind != item_kind::attestation)
+static result<void> check_form(const fetched_range& message) {
+  return check_form(message.finalization);
+}
+static result<void> check_form(const attestation& message) {
+  if (message.item.kind != item_kind::attestation)
     return make_error(errc::malformed, "an attestation of an invalid kind");
   return {};
 }
-static result<void> check_form(const head_message& x) {
-  if (x.head.signatures.size() > limits::max_nodes)
+static result<void> check_form(const head_message& message) {
+  if (message.head.signatures.size() > limits::max_nodes)
     return make_error(errc::too_large, "a head with more than 128 signatures");
   return {};
 }
-static result<void> check_form(const fetched_execution& x) {
-  if (x.total_bytes > limits::max_execution_bytes
-      || x.part.size() > limits::max_execution_part_bytes)
+static result<void> check_form(const fetched_execution& message) {
+  if (message.total_bytes > limits::max_execution_bytes
+      || message.part.size() > limits::max_execution_part_bytes)
     return make_error(errc::too_large,
                       "an execution of more than 192 MiB, or a part of more than 1 MiB");
-  if (x.offset > x.total_bytes || x.part.size() > x.total_bytes - x.offset)
+  if (message.offset > message.total_bytes
+      || message.part.size() > message.total_bytes - message.offset)
     return make_error(errc::malformed, "a part beyond the end of an execution");
   return {};
 }
-static result<void> check_form(const fetched_checkpoints& x) {
-  if (x.checkpoints.size() > max_served_checkpoints)
+static result<void> check_form(const fetched_checkpoints& message) {
+  if (message.checkpoints.size() > max_served_checkpoints)
     return make_error(errc::too_large, "more than two checkpoints");
-  if (!x.lacking) return {};
-  if (x.lacking->size() > max_lacking_ranges)
+  if (!message.lacking) return {};
+  if (message.lacking->size() > max_lacking_ranges)
     return make_error(errc::too_large, "more than 16 ranges of blocks");
   block_height end = 0;
-  for (const auto& [first, last] : *x.lacking)
+  for (const auto& [first, last] : *message.lacking)
     if (first <= std::exchange(end, last) || last < first || last > INT64_MAX)
       return make_error(errc::malformed, "ranges of blocks that are not ascending");
   return {};
 }
-static result<void> check_form(const fetched_history& x) {
-  if (x.total_bytes > limits::max_history_bytes
-      || x.part.size() > limits::max_execution_part_bytes)
+static result<void> check_form(const fetched_history& message) {
+  if (message.total_bytes > limits::max_history_bytes
+      || message.part.size() > limits::max_execution_part_bytes)
     return make_error(errc::too_large,
                       "history of more than 256 MiB, or a part of more than 1 MiB");
-  if (x.offset > x.total_bytes || x.part.size() > x.total_bytes - x.offset)
+  if (message.offset > message.total_bytes
+      || message.part.size() > message.total_bytes - message.offset)
     return make_error(errc::malformed, "a part beyond the end of the history");
   return {};
 }
-static result<void> check_form(const fork_evidence& x) {
-  if (x.fork.first.kind != item_kind::batch || x.fork.second.kind != item_kind::batch)
+static result<void> check_form(const fork_evidence& message) {
+  if (message.fork.first.kind != item_kind::batch
+      || message.fork.second.kind != item_kind::batch)
     return make_error(errc::malformed, "evidence of a fork that is not about batches");
   return {};
 }
-static result<void> check_form(const carry_request& x) {
-  if (x.operations.size() > limits::max_batch_operations)
+static result<void> check_form(const carry_request& message) {
+  if (message.operations.size() > limits::max_batch_operations)
     return make_error(errc::too_large, "more than 16384 operations to carry");
   return {};
 }
@@ -170,7 +180,9 @@ static result<void> check_form(const T&) {
 
 static constexpr std::size_t epoch_bytes = 4;
 
-bytes make_frame(const wire_message& x, std::uint32_t epoch) { return encode_all(x, epoch); }
+bytes make_frame(const wire_message& message, std::uint32_t epoch) {
+  return encode_all(message, epoch);
+}
 
 std::uint32_t epoch_of(bytes_view frame) {
   return read_little_endian<std::uint32_t>(frame.last(epoch_bytes).data());

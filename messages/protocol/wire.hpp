@@ -267,7 +267,7 @@ static_assert(
 
 /// True for the requests for blocks, batches and executions, and their answers. Any two nodes
 /// exchange them, whatever their roles and epochs (S26).
-bool is_about_history(const wire_message& x);
+bool is_about_history(const wire_message& message);
 
 /// S28.5: the longest frame of this kind that an observer needs. Except for forwarded batches,
 /// it sends only requests and its status.
@@ -276,11 +276,11 @@ constexpr std::size_t observer_frame_bytes(std::uint8_t kind) {
 }
 
 /// The message's name in logs, metrics and the shell: "batch", "have", "vote", …
-std::string_view name_of(const wire_message& x);
+std::string_view name_of(const wire_message& message);
 /// `kind`: a frame's first byte. Returns "unknown" if it is invalid.
 std::string_view name_of_kind(std::uint8_t kind);
 
-bytes make_frame(const wire_message& x, std::uint32_t epoch = 1);
+bytes make_frame(const wire_message& message, std::uint32_t epoch = 1);
 /// Checks encoding, limits and kinds, which needs no knowledge of the mesh. Errors: malformed,
 /// too_large.
 result<wire_message> open_frame(bytes_view frame);

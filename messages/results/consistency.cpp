@@ -4,8 +4,8 @@
 
 namespace tallymesh {
 
-static digest digest_of(const certified_table& x) {
-  return hash(digest_kind::consistency, encode(x));
+static digest digest_of(const certified_table& table) {
+  return hash(digest_kind::consistency, encode(table));
 }
 
 digest salted_content(const signature& secret, std::string_view order, bytes_view salt,
@@ -13,13 +13,14 @@ digest salted_content(const signature& secret, std::string_view order, bytes_vie
   return hash(digest_kind::consistency, {secret.raw, as_bytes(order), salt, rows.raw});
 }
 
-signed_item attest(const credentials& signer, const certified_table& x) {
-  return signer.make(item_kind::consistency, x.height, digest_of(x));
+signed_item attest(const credentials& signer, const certified_table& table) {
+  return signer.make(item_kind::consistency, table.height, digest_of(table));
 }
 
-bool check(const certified_table& x, node_index signer, const signature& signature,
+bool check(const certified_table& table, node_index signer, const signature& signature,
            const credentials& keys) {
-  return keys.check({item_kind::consistency, signer, x.height, digest_of(x), signature});
+  return keys.check(
+      {item_kind::consistency, signer, table.height, digest_of(table), signature});
 }
 
 TALLYMESH_ENCODING(certified_table);

@@ -36,9 +36,9 @@ struct certified_table {
 digest salted_content(const signature& secret, std::string_view order, bytes_view salt,
                       const digest& rows);
 
-signed_item attest(const credentials& signer, const certified_table& x);
+signed_item attest(const credentials& signer, const certified_table& table);
 /// `keys`: of any node of the mesh.
-bool check(const certified_table& x, node_index signer, const signature& signature,
+bool check(const certified_table& table, node_index signer, const signature& signature,
            const credentials& keys);
 
 } // namespace tallymesh

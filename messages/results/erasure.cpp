@@ -12,15 +12,18 @@ bool erasure_reach::covers(change_place place, change_place created) const {
                             : !std::ranges::binary_search(spared, created));
 }
 
-digest erasure_digest(const erasure& x) { return hash(digest_kind::erasure, encode(x)); }
-
-signed_item attest(const credentials& signer, const erasure& x) {
-  return signer.make(item_kind::erasure, x.height, erasure_digest(x));
+digest erasure_digest(const erasure& order) {
+  return hash(digest_kind::erasure, encode(order));
 }
 
-bool check(const erasure& x, node_index signer, const signature& signature,
+signed_item attest(const credentials& signer, const erasure& order) {
+  return signer.make(item_kind::erasure, order.height, erasure_digest(order));
+}
+
+bool check(const erasure& order, node_index signer, const signature& signature,
            const credentials& keys) {
-  return keys.check({item_kind::erasure, signer, x.height, erasure_digest(x), signature});
+  return keys.check(
+      {item_kind::erasure, signer, order.height, erasure_digest(order), signature});
 }
 
 TALLYMESH_ENCODING(erasure);

@@ -62,11 +62,11 @@ struct erasure : erasure_reach {
   bool operator==(const erasure&) const = default;
 };
 
-digest erasure_digest(const erasure& x);
+digest erasure_digest(const erasure& order);
 
 /// Confirms that the signer's node no longer has the content of the row.
-signed_item attest(const credentials& signer, const erasure& x);
-bool check(const erasure& x, node_index signer, const signature& signature,
+signed_item attest(const credentials& signer, const erasure& order);
+bool check(const erasure& order, node_index signer, const signature& signature,
            const credentials& keys);
 
 } // namespace tallymesh

@@ -8,9 +8,9 @@ namespace tallymesh {
 
 /// Prefetches the first kilobyte of a contiguous container.
 template <class Items>
-void prefetch(const Items& x) {
+void prefetch(const Items& items) {
   constexpr std::size_t line_bytes = 64, max_bytes = 1024;
-  const auto raw = std::as_bytes(std::span(x.data(), x.size()));
+  const auto raw = std::as_bytes(std::span(items.data(), items.size()));
   for (std::size_t at = 0; at < std::min(raw.size(), max_bytes); at += line_bytes) {
     __builtin_prefetch(&raw[at]);
     asm volatile(""); // or g++ removes the loop

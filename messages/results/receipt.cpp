@@ -56,12 +56,12 @@ static constexpr outcome_text outcome_texts[] = {
 };
 static_assert(std::size(outcome_texts) == static_cast<std::size_t>(last_outcome) + 1);
 
-static outcome_text text_of(outcome x) {
-  return known(x) ? outcome_texts[static_cast<std::size_t>(x)]
-                  : outcome_text{"unknown", "unknown"};
+static outcome_text text_of(outcome code) {
+  return known(code) ? outcome_texts[static_cast<std::size_t>(code)]
+                     : outcome_text{"unknown", "unknown"};
 }
-std::string_view to_string(outcome x) { return text_of(x).name; }
-std::string_view describe(outcome x) { return text_of(x).description; }
+std::string_view to_string(outcome code) { return text_of(code).name; }
+std::string_view describe(outcome code) { return text_of(code).description; }
 
 std::string to_text(change_place place) {
   return std::to_string(place.height) + "-" + std::to_string(place.index);
@@ -75,9 +75,10 @@ std::optional<change_place> change_place_from_text(std::string_view text) {
   return to_text(place) == text ? std::optional(place) : std::nullopt;
 }
 
-std::string detail_with_step(const receipt& x) {
-  if (x.step == 0) return x.detail;
-  return "step " + std::to_string(x.step) + (x.detail.empty() ? "" : ": " + x.detail);
+std::string detail_with_step(const receipt& executed) {
+  if (executed.step == 0) return executed.detail;
+  return "step " + std::to_string(executed.step)
+         + (executed.detail.empty() ? "" : ": " + executed.detail);
 }
 
 void prefetch_after(std::span<const receipt> all, std::size_t index) {
@@ -109,12 +110,12 @@ bytes_view without_salt(bytes_view row) { return row.first(map_view(row).encoded
 
 digest row_digest(bytes_view row) { return hash(digest_kind::row, row); }
 
-bool erase_rows(change& x) {
-  const bool something = x.before || x.after;
-  if (x.before) x.before_erased = row_digest(*x.before);
-  if (x.after) x.after_erased = row_digest(*x.after);
-  x.before.reset();
-  x.after.reset();
+bool erase_rows(change& row_change) {
+  const bool something = row_change.before || row_change.after;
+  if (row_change.before) row_change.before_erased = row_digest(*row_change.before);
+  if (row_change.after) row_change.after_erased = row_digest(*row_change.after);
+  row_change.before.reset();
+  row_change.after.reset();
   return something;
 }
 
@@ -125,18 +126,18 @@ digest events_digest(const std::vector<event>& events) {
   return events_digest(concealed);
 }
 
-bool erase_events(receipt& x) {
-  if (x.events.empty()) return false;
-  x.events_erased = events_digest(x.events);
-  x.events.clear();
+bool erase_events(receipt& executed) {
+  if (executed.events.empty()) return false;
+  executed.events_erased = events_digest(executed.events);
+  executed.events.clear();
   return true;
 }
 
-std::uint32_t erased_parts(const execution& x) {
+std::uint32_t erased_parts(const execution& executed) {
   std::uint32_t found = 0;
-  for (const auto& each : x.receipts)
+  for (const auto& each : executed.receipts)
     found += each.events_erased || has_partial_result(each.events);
-  for (const auto& each : x.changes)
+  for (const auto& each : executed.changes)
     found += each.before_erased.has_value() + each.after_erased.has_value();
   return found;
 }

@@ -53,9 +53,9 @@ enum class outcome : std::uint8_t {
 constexpr outcome last_outcome = outcome::missing_scope;
 constexpr bool known(outcome x) { return x <= last_outcome; }
 /// The name as in the enum, for JSON and tables.
-std::string_view to_string(outcome x);
+std::string_view to_string(outcome code);
 /// One sentence for a person.
-std::string_view describe(outcome x);
+std::string_view describe(outcome code);
 
 /// Number of effects of each kind that an operation had.
 struct effect_counts {
@@ -111,7 +111,7 @@ struct receipt {
 };
 
 /// For people: "step 2: amount", or only the detail.
-std::string detail_with_step(const receipt& x);
+std::string detail_with_step(const receipt& executed);
 
 /// Identifies a change on the chain: `index` counts a block's changes from 0. Height 0: none.
 struct change_place {
@@ -217,7 +217,7 @@ bytes_view without_salt(bytes_view row);
 digest row_digest(bytes_view row);
 
 /// Replaces both rows by their digests. False if there was nothing to erase.
-bool erase_rows(change& x);
+bool erase_rows(change& row_change);
 
 /// An entry that a change adds to a secondary index or removes from it. No encoded index key is
 /// a prefix of another, so entries are ordered by index key, then row key.
@@ -252,18 +252,18 @@ struct execution {
 
 digest events_digest(const std::vector<event>& events);
 /// Replaces the events by their digest. False if there was nothing to erase.
-bool erase_events(receipt& x);
+bool erase_events(receipt& executed);
 
 /// Number of rows and lists of events that are erased.
-std::uint32_t erased_parts(const execution& x);
+std::uint32_t erased_parts(const execution& executed);
 
 /// Adds to `target` what is erased there and not in `other`, which has the same digest.
 void merge_erased(execution& target, execution other);
 
-/// Covers everything in `x`, with the digests of events and rows, so it stays the same after
-/// an erasure. Includes the previous digest, and so the whole history. It is the hash of the
-/// block's leaf in the log (proofs/block_tree.hpp).
-digest execution_digest(const execution& x);
+/// Covers everything in `executed`, with the digests of events and rows, so it stays the same
+/// after an erasure. Includes the previous digest, and so the whole history. It is the hash of
+/// the block's leaf in the log (proofs/block_tree.hpp).
+digest execution_digest(const execution& executed);
 /// The previous digest of the first block.
 digest genesis_execution(const digest& chain);
 

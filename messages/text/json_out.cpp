@@ -56,8 +56,8 @@ json_out& json_out::key(std::string_view name) {
   return *this;
 }
 
-json_out& json_out::text(std::string_view x) {
-  append_text(out_, std::exchange(comma_, true), x, false);
+json_out& json_out::text(std::string_view content) {
+  append_text(out_, std::exchange(comma_, true), content, false);
   return *this;
 }
 
@@ -71,33 +71,33 @@ struct value_writer {
   void operator()(const decimal& x) const { out.text(x.to_text()); }
   void operator()(const std::string& x) const { out.text(x); }
   void operator()(const bytes& x) const { out.text(to_hex(x)); }
-  void operator()(const value_list& x) const {
+  void operator()(const value_list& list) const {
     out.begin_array();
-    for (const auto& each : x)
+    for (const auto& each : list)
       out.typed(each);
     out.end_array();
   }
-  void operator()(const value_map& x) const { out.typed(x); }
+  void operator()(const value_map& map) const { out.typed(map); }
 };
 
 } // namespace
 
-json_out& json_out::typed(const value& x) {
-  std::visit(value_writer{*this}, x.data);
+json_out& json_out::typed(const value& source) {
+  std::visit(value_writer{*this}, source.data);
   return *this;
 }
 
-json_out& json_out::typed(const value_map& x) {
+json_out& json_out::typed(const value_map& map) {
   begin_object();
-  for (const auto& [name, item] : x)
+  for (const auto& [name, item] : map)
     key(name).typed(item);
   return end_object();
 }
 
-std::string text_of(const value& x) {
-  if (!x.as<value_list>() && !x.as<value_map>()) return x.to_text();
+std::string text_of(const value& source) {
+  if (!source.as<value_list>() && !source.as<value_map>()) return source.to_text();
   std::string json;
-  json_out(json).typed(x);
+  json_out(json).typed(source);
   return json;
 }
 
@@ -119,9 +119,9 @@ std::size_t json_size(const value& value) {
   return size;
 }
 
-std::size_t json_size(const value_map& x) {
+std::size_t json_size(const value_map& map) {
   std::size_t size = 2;
-  for (const auto& [name, each] : x)
+  for (const auto& [name, each] : map)
     size += name.size() + json_size(each) + 4;
   return size;
 }

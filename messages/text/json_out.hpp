@@ -19,33 +19,37 @@ public:
   json_out& end_array() { return close(']'); }
   json_out& key(std::string_view name);
 
-  json_out& text(std::string_view x);
-  json_out& boolean(bool x) { return literal(x ? "true" : "false"); }
+  json_out& text(std::string_view content);
+  json_out& boolean(bool flag) { return literal(flag ? "true" : "false"); }
   json_out& null() { return literal("null"); }
   template <std::integral T>
-  json_out& number(T x) {
+  json_out& number(T integer) {
     char digits[24];
-    return literal({digits, std::to_chars(digits, std::end(digits), x).ptr});
+    return literal({digits, std::to_chars(digits, std::end(digits), integer).ptr});
   }
   /// Writes a text that is JSON already.
-  json_out& literal(std::string_view x) {
+  json_out& literal(std::string_view json) {
     separate();
-    out_ += x;
+    out_ += json;
     comma_ = true;
     return *this;
   }
   /// Writes all but bool as strings: JavaScript and others would round numbers.
-  json_out& typed(const value& x);
-  json_out& typed(const value_map& x);
+  json_out& typed(const value& source);
+  json_out& typed(const value_map& map);
 
-  json_out& field(std::string_view name, std::string_view x) { return key(name).text(x); }
-  json_out& field(std::string_view name, const char* x) { return key(name).text(x); }
+  json_out& field(std::string_view name, std::string_view content) {
+    return key(name).text(content);
+  }
+  json_out& field(std::string_view name, const char* content) {
+    return key(name).text(content);
+  }
   template <std::integral T>
-  json_out& field(std::string_view name, T x) {
+  json_out& field(std::string_view name, T content) {
     if constexpr (std::same_as<T, bool>)
-      return key(name).boolean(x);
+      return key(name).boolean(content);
     else
-      return key(name).number(x);
+      return key(name).number(content);
   }
   /// Ends a document of NDJSON.
   void end_line() {
@@ -74,10 +78,10 @@ private:
 };
 
 /// For XML: like value::to_text, but lists and maps as JSON.
-std::string text_of(const value& x);
+std::string text_of(const value& source);
 
 /// About as many bytes as `typed` writes. Escapes can make a text six times as long.
 std::size_t json_size(const value& value);
-std::size_t json_size(const value_map& x);
+std::size_t json_size(const value_map& map);
 
 } // namespace tallymesh::text

@@ -44,10 +44,10 @@ xml_out& xml_out::attribute(std::string_view name, std::string_view value) {
   return *this;
 }
 
-xml_out& xml_out::text(std::string_view x) {
-  if (x.empty()) return *this;
+xml_out& xml_out::text(std::string_view content) {
+  if (content.empty()) return *this;
   end_tag();
-  escape(x, false);
+  escape(content, false);
   return *this;
 }
 

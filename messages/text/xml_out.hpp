@@ -21,10 +21,10 @@ public:
   xml_out& open(std::string_view name);
   /// Only between `open` and what the element contains.
   xml_out& attribute(std::string_view name, std::string_view value);
-  xml_out& text(std::string_view x);
+  xml_out& text(std::string_view content);
   xml_out& close();
-  xml_out& element(std::string_view name, std::string_view x) {
-    return open(name).text(x).close();
+  xml_out& element(std::string_view name, std::string_view content) {
+    return open(name).text(content).close();
   }
 
   /// The first element that got a text which XML cannot carry; empty if there is none.
