@@ -83,7 +83,8 @@ std::optional<std::string> read_number(const field_rule& rule, std::string_view 
 
 /// The context of an error continues a sentence that begins with the text.
 result<std::string> convert_text(const field_rule& rule, std::string_view text) {
-  if (rule.trim || rule.as > reading_as::text) text = without_whitespace(text);
+  const bool is_text = rule.as == reading_as::automatic || rule.as == reading_as::text;
+  if (rule.trim || !is_text) text = without_whitespace(text);
   if (rule.values) {
     const auto found = rule.values->find(text);
     if (found == rule.values->end())

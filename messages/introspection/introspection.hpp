@@ -8,7 +8,7 @@
 
 namespace tallymesh::introspection {
 
-/// The subject of a question. Those from `kill` on change something and need the role control.
+/// The subject of a question. Those that change something need the role control.
 enum class topic : std::uint8_t {
   hello,     ///< the node, and the rights of this operator
   tree,      ///< all actors with their counters
@@ -35,7 +35,37 @@ enum class topic : std::uint8_t {
   fault,
 };
 constexpr bool known(topic x) { return x <= topic::fault; }
-constexpr bool needs_control(topic about) { return about >= topic::kill; }
+/// Without a default, so that the compiler asks for a decision on each new topic.
+constexpr bool needs_control(topic about) {
+  switch (about) {
+  case topic::hello:
+  case topic::tree:
+  case topic::actor:
+  case topic::mailbox:
+  case topic::state:
+  case topic::links:
+  case topic::consensus:
+  case topic::mempool:
+  case topic::ledger:
+  case topic::rows:
+  case topic::contracts:
+  case topic::evidence:
+  case topic::config:
+  case topic::operation:
+  case topic::logs:
+  case topic::trace:
+  case topic::stop:
+    return false;
+  case topic::kill:
+  case topic::restart:
+  case topic::pause:
+  case topic::resume:
+  case topic::log_level:
+  case topic::fault:
+    break;
+  }
+  return true;
+}
 std::string_view to_string(topic about);
 
 /// The rights of an operator.

@@ -14,9 +14,17 @@ namespace {
 enum class result_form : std::uint8_t { none, concealed, without_sources, whole };
 
 result_form form_of_result(const std::vector<event>& events) {
-  if (events.empty() || !events.back().name.empty() || events.back().fields.size() > 3)
+  if (events.empty() || !events.back().name.empty()) return result_form::none;
+  switch (events.back().fields.size()) {
+  case 1:
+    return result_form::concealed;
+  case 2:
+    return result_form::without_sources;
+  case 3:
+    return result_form::whole;
+  default:
     return result_form::none;
-  return static_cast<result_form>(events.back().fields.size());
+  }
 }
 
 value digest_of_fields(const value_map& fields) {
@@ -47,8 +55,9 @@ std::span<const event> emitted_events(const std::vector<event>& events) {
 }
 
 const value* result_among(const std::vector<event>& events) {
-  return form_of_result(events) > result_form::concealed ? &events.back().fields.back().second
-                                                         : nullptr;
+  const auto form = form_of_result(events);
+  const bool has_value = form == result_form::without_sources || form == result_form::whole;
+  return has_value ? &events.back().fields.back().second : nullptr;
 }
 
 bool has_concealed_result(const std::vector<event>& events) {

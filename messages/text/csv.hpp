@@ -39,7 +39,9 @@ enum class cell_type : std::uint8_t {
   unreadable,     ///< the text says why. It refuses the row unless its column is ignored
   rounded,        ///< the same, for a number of which a spreadsheet may have lost digits
 };
-constexpr bool is_unreadable(cell_type type) { return type >= cell_type::unreadable; }
+constexpr bool is_unreadable(cell_type type) {
+  return type == cell_type::unreadable || type == cell_type::rounded;
+}
 
 /// A row of a table whose cells are text.
 struct text_row {
