@@ -26,7 +26,7 @@ concept is_named =
     is_instance_of<T, std::vector> && is_instance_of<typename T::value_type, std::pair>;
 
 constexpr std::string_view key_of_member(std::string_view name) {
-  return name.substr(0, name.size() - name.ends_with('_'));
+  return name.ends_with('_') ? name.substr(0, name.size() - 1) : name;
 }
 
 void write_tree(text::json_out& out, const boost::json::value& tree);

@@ -42,8 +42,10 @@ bytes_view part_of(const encoded_map& arguments) {
 
 std::vector<operation_step> transaction_steps(const encoded_map& arguments) {
   const map_view entries(arguments);
-  const std::size_t others = !part_of(arguments).empty() + (order_size(arguments) > 0);
-  const auto list = entries.size() == 1 + others ? entries.find("steps") : bytes_view();
+  std::size_t expected_entries = 1; // "steps"
+  if (!part_of(arguments).empty()) ++expected_entries;
+  if (order_size(arguments) > 0) ++expected_entries;
+  const auto list = entries.size() == expected_entries ? entries.find("steps") : bytes_view();
   if (!holds<value_list>(list) || length_of(list) > limits::max_transaction_steps) return {};
   std::vector<operation_step> steps;
   for (auto rest = content_of(list); !rest.empty();) {

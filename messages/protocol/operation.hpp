@@ -94,7 +94,8 @@ struct operation {
 
   bool has_origin_signature() const { return carried && carried->origin; }
   std::size_t signatures() const {
-    return (erased ? erased->is_signed : author_signature.has_value()) + has_origin_signature();
+    const bool is_signed = erased ? erased->is_signed : author_signature.has_value();
+    return (is_signed ? 1u : 0u) + (has_origin_signature() ? 1u : 0u);
   }
 
   template <class Archive>

@@ -51,7 +51,8 @@ void add_result(receipt& executed, value returned, const std::set<bytes>& source
 }
 
 std::span<const event> emitted_events(const std::vector<event>& events) {
-  return std::span(events).first(events.size() - (form_of_result(events) != result_form::none));
+  if (form_of_result(events) == result_form::none) return events;
+  return std::span(events).first(events.size() - 1);
 }
 
 const value* result_among(const std::vector<event>& events) {

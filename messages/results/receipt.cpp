@@ -136,9 +136,11 @@ bool erase_events(receipt& executed) {
 std::uint32_t erased_parts(const execution& executed) {
   std::uint32_t found = 0;
   for (const auto& each : executed.receipts)
-    found += each.events_erased || has_partial_result(each.events);
-  for (const auto& each : executed.changes)
-    found += each.before_erased.has_value() + each.after_erased.has_value();
+    if (each.events_erased || has_partial_result(each.events)) ++found;
+  for (const auto& each : executed.changes) {
+    if (each.before_erased) ++found;
+    if (each.after_erased) ++found;
+  }
   return found;
 }
 

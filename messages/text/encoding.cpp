@@ -166,10 +166,10 @@ result<std::optional<std::string>> utf16_variant(const byte_source& file) {
   char last = 0;
   TALLYMESH_CHECK(each_block(file, [&](std::string_view block) {
     for (const char c : block) {
-      delimiters += is_delimiter(c);
+      if (is_delimiter(c)) ++delimiters;
       if (offset++ % 2 == 1) {
-        little += c == 0 && is_delimiter(last);
-        big += last == 0 && is_delimiter(c);
+        if (c == 0 && is_delimiter(last)) ++little;
+        if (last == 0 && is_delimiter(c)) ++big;
       }
       last = c;
     }

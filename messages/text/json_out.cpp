@@ -48,7 +48,8 @@ static void append_text(std::string& out, bool after_comma, std::string_view tex
   auto* const end = std::copy_n(text.data(), text.size(), &buffer[2]);
   end[0] = '"';
   end[1] = ':';
-  out.append(&buffer[after_comma ? 0 : 1], text.size() + 2 + after_comma + is_key);
+  const char* const first = &buffer[after_comma ? 0 : 1];
+  out.append(first, static_cast<std::size_t>(end + (is_key ? 2 : 1) - first));
 }
 
 json_out& json_out::key(std::string_view name) {

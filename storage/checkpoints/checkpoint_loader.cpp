@@ -54,7 +54,7 @@ void load_rows(write_transaction& tx, const checkpoint_rows& run) {
     at.append(key, value);
     // S40.4: the peers had only the digest, because a later block has erased the row.
     if (each.erased) tx.put(hidden, key, {});
-    table->records += exists;
+    if (exists) ++table->records;
   }
   tx.put(tables, as_bytes(run.table), to_value(as_bytes(run.table), *table));
 }

@@ -565,7 +565,7 @@ void environment::open_for_writing(const std::filesystem::path& directory,
 static int compare_keys(const MDB_val* a, const MDB_val* b) {
   const auto order = order_of({static_cast<const std::uint8_t*>(a->mv_data), a->mv_size},
                               {static_cast<const std::uint8_t*>(b->mv_data), b->mv_size});
-  return order < 0 ? -1 : order > 0;
+  return order < 0 ? -1 : order > 0 ? 1 : 0;
 }
 
 void environment::open_databases(bool fresh) {
