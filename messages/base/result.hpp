@@ -31,11 +31,20 @@ enum class errc {
 
 std::string_view to_string(errc code);
 
+/// A cause that code in this process must recognise. Unlike `error::reason`, clients never see
+/// it, and it does not survive when an error is made anew from the code and text of another.
+enum class error_tag {
+  none,
+  disk_full,  ///< set by the LMDB environments of storage/
+  would_wait, ///< see storage::would_wait
+};
+
 struct error {
   errc code;
   std::string context; ///< one line: what is wrong, where, and what to do
   /// For programs, if `code` does not say enough: the name of an outcome, or "catching_up".
   std::string reason{};
+  error_tag tag = error_tag::none;
 
   /// What clients see as the code of this error.
   std::string_view name() const { return reason.empty() ? to_string(code) : reason; }

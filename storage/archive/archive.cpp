@@ -17,13 +17,19 @@ constexpr std::size_t max_page_chunk_bytes = 16 << 20, max_page_chunks = 32;
 constexpr std::chrono::seconds max_outage{60};
 constexpr const char* archived_reason = "archived";
 constexpr const char* given_up_reason = "given_up";
-constexpr std::string_view cannot_wait = "for which this request cannot wait";
 
 thread_local auto allowed_access = archive_access::none;
 
-[[noreturn]] void fail_to_read(const segment& entry, const std::string& why) {
-  fail_archived("heights " + std::to_string(entry.first) + " to " + std::to_string(entry.last)
-                + " are in this node's archive, " + why + "; use another node");
+[[noreturn]] void fail_to_read(const segment& entry, const std::string& why,
+                               error_tag tag = error_tag::none) {
+  throw failure{{errc::unavailable,
+                 "heights " + std::to_string(entry.first) + " to " + std::to_string(entry.last)
+                     + " are in this node's archive, " + why + "; use another node",
+                 archived_reason, tag}};
+}
+
+[[noreturn]] void fail_to_wait(const segment& entry) {
+  fail_to_read(entry, "for which this request cannot wait", error_tag::would_wait);
 }
 
 [[noreturn]] void fail_lacking(block_height last, bool is_gap) {
@@ -48,9 +54,7 @@ bool is_archived(const error& failed) {
   return failed.reason == archived_reason || failed.reason == given_up_reason;
 }
 
-bool would_wait(const error& failed) {
-  return is_archived(failed) && failed.context.find(cannot_wait) != std::string::npos;
-}
+bool would_wait(const error& failed) { return failed.tag == error_tag::would_wait; }
 
 archive::archive(const std::filesystem::path& ledger_directory, objects::location elsewhere)
     : directory(absolute(ledger_directory).parent_path() / "archive"),
@@ -138,8 +142,7 @@ file_descriptor archive::lock(int operation) const {
 std::optional<bytes_view> archive_read::find(const transaction& tx, const segment& entry,
                                              const bytes& key) {
   if (!entry.has_object()) fail_lacking(entry.last, entry.is_gap());
-  if (tx.archived == nullptr || allowed_access == archive_access::none)
-    fail_to_read(entry, std::string(cannot_wait));
+  if (tx.archived == nullptr || allowed_access == archive_access::none) fail_to_wait(entry);
   const auto& records = tx.archived->chunk(entry, entry.chunk_of(key));
   const auto at = records.find(key);
   return at == records.end() ? std::nullopt : std::optional<bytes_view>(at->second);
@@ -162,8 +165,7 @@ const segment_records& archive_read::chunk(const segment& entry, std::size_t num
   if (at == chunks_.end()) {
     const auto cached = archive_.cached(id);
     if (!cached) {
-      if (archive_.remote && allowed_access != archive_access::all)
-        fail_to_read(entry, std::string(cannot_wait));
+      if (archive_.remote && allowed_access != archive_access::all) fail_to_wait(entry);
       missing_ = {entry, number};
       fail_to_read(entry, "which is being read");
     }

@@ -54,6 +54,13 @@ errc code_for(int code) {
 
 bool means_full(int code) { return code == ENOSPC || code == EDQUOT || code == EFBIG; }
 
+error io_error(errc kind, const std::string& what, int code) {
+  return {kind,
+          what + ": " + text_for(code),
+          {},
+          means_full(code) ? error_tag::disk_full : error_tag::none};
+}
+
 /// LMDB reports a short write as an input/output error, also if the disk is full. To tell the
 /// two apart, this tries to append a page to the file.
 bool disk_is_full(const std::filesystem::path& file) {
@@ -75,18 +82,21 @@ void make_room_for_readers(const std::filesystem::path& directory) {
   const int cause =
       fd < 0 ? errno : ::posix_fallocate(fd, 0, head_bytes + max_readers * bytes_a_reader);
   if (fd >= 0) ::close(fd);
-  if (cause != 0)
-    fail(errc::storage, "cannot create " + file.string() + ": " + text_for(cause));
+  if (cause != 0) fail_io("cannot create " + file.string(), cause);
 }
 
 } // namespace
 
 std::string text_for(int code) {
   if (means_full(code))
-    return std::string(full_disk_text) + " (" + std::string(std::strerror(code))
+    return "the disk is full (" + std::string(std::strerror(code))
            + "); free some space, then start the node again";
   if (code == MDB_INVALID) return "the file is damaged or not a store";
   return mdb_strerror(code);
+}
+
+void fail_io(const std::string& what, int code) {
+  throw failure{io_error(errc::storage, what, code)};
 }
 
 void sync_directory(const std::filesystem::path& path) {
@@ -94,8 +104,7 @@ void sync_directory(const std::filesystem::path& path) {
   const bool done = fd >= 0 && ::fsync(fd) == 0;
   const int cause = errno;
   if (fd >= 0) ::close(fd);
-  if (!done)
-    fail(errc::storage, "cannot sync the directory " + path.string() + ": " + text_for(cause));
+  if (!done) fail_io("cannot sync the directory " + path.string(), cause);
 }
 
 /// A lock belongs to the open file, not to its name. If a rewrite replaces data.mdb between the
@@ -104,8 +113,7 @@ void sync_directory(const std::filesystem::path& path) {
 data_file_lock::data_file_lock(const std::filesystem::path& directory, int operation) {
   const auto path = directory / "data.mdb";
   const auto check = [&](bool succeeded) {
-    if (!succeeded)
-      fail(errc::storage, "cannot lock " + path.string() + ": " + text_for(errno));
+    if (!succeeded) fail_io("cannot lock " + path.string(), errno);
   };
   while (!file_) {
     auto* raw = std::fopen(path.c_str(), "r+e");
@@ -371,7 +379,7 @@ error environment::describe_lmdb(int code, std::string_view doing) const {
       && (disk_is_full(directory_ / "data.mdb")
           || disk_is_full(directory_ / rebuilt_name / "data.mdb")))
     code = ENOSPC;
-  return {code_for(code), where() + ": " + std::string(doing) + " failed: " + text_for(code)};
+  return io_error(code_for(code), where() + ": " + std::string(doing) + " failed", code);
 }
 
 void environment::fail_lmdb(int code, std::string_view doing) const {
@@ -457,12 +465,11 @@ void environment::check_mark(bytes_view value) {
 
 void environment::lock_directory() {
   lock_ = ::open(directory_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (lock_ < 0)
-    fail(errc::storage, "cannot open the directory of " + where() + ": " + text_for(errno));
+  if (lock_ < 0) fail_io("cannot open the directory of " + where(), errno);
   if (::flock(lock_, LOCK_EX | LOCK_NB) == 0) return;
   if (errno == EWOULDBLOCK)
     fail(errc::conflict, where() + " is in use by another process; stop that one first");
-  fail(errc::storage, "cannot lock " + where() + ": " + text_for(errno));
+  fail_io("cannot lock " + where(), errno);
 }
 
 namespace {
@@ -535,7 +542,7 @@ bool environment::look() {
 void environment::make_fresh() {
   const auto making = directory_ / rebuilt_name;
   if (::mkdir(making.c_str(), directory_mode) != 0)
-    fail(errc::storage, "cannot create " + making.string() + ": " + text_for(errno));
+    fail_io("cannot create " + making.string(), errno);
   open_for_writing(making);
   open_databases(true);
   if (const int code = mdb_env_sync(file_->env, 1)) fail_lmdb(code, "creating");
@@ -596,7 +603,7 @@ void environment::cover_map() {
       || (static_cast<std::size_t>(info.st_size) < file_->map_bytes
           && (::ftruncate(file, static_cast<off_t>(file_->map_bytes)) != 0
               || ::fsync(file) != 0)))
-    fail(errc::storage, "cannot extend the file of " + where() + ": " + text_for(errno));
+    fail_io("cannot extend the file of " + where(), errno);
 }
 
 /// Doubles the map. The caller has closed the gate, and this opens it again.
@@ -611,8 +618,7 @@ void environment::grow_closed() {
 }
 
 error describe(const std::filesystem::filesystem_error& thrown) {
-  const auto code = thrown.code().value();
-  return {errc::storage, thrown.path1().string() + ": " + text_for(code)};
+  return io_error(errc::storage, thrown.path1().string(), thrown.code().value());
 }
 
 result<std::unique_ptr<environment>> environment::open(const std::filesystem::path& directory,
@@ -628,7 +634,7 @@ result<std::unique_ptr<environment>> environment::open(const std::filesystem::pa
       if (directory.has_parent_path())
         std::filesystem::create_directories(directory.parent_path());
       if (::mkdir(directory.c_str(), directory_mode) != 0 && errno != EEXIST)
-        fail(errc::storage, "cannot create " + env->where() + ": " + text_for(errno));
+        fail_io("cannot create " + env->where(), errno);
     }
     env->lock_directory();
     const bool fresh = !env->look();

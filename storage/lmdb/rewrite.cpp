@@ -31,7 +31,7 @@ void file_copy::check_room(std::size_t needed_bytes) const {
 /// Turns the error of a full disk into too_large. The error storage would stop the node, which
 /// is not necessary as long as only the copy is affected.
 error file_copy::explain(error cause) const {
-  if (cause.context.find(full_disk_text) == std::string::npos) return cause;
+  if (cause.tag != error_tag::disk_full) return cause;
   return {errc::too_large, store_.where()
                                + ": the disk became full while the file was rewritten, so the "
                                  "old file stays"};

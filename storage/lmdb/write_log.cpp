@@ -16,7 +16,7 @@ constexpr std::size_t log_length_bytes = 8;
 file_descriptor open_write_log(const std::filesystem::path& directory) {
   const auto path = directory / "writes";
   file_descriptor file(::open(path.c_str(), O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600));
-  if (!file) fail(errc::storage, "cannot open " + path.string() + ": " + text_for(errno));
+  if (!file) fail_io("cannot open " + path.string(), errno);
   return file;
 }
 
@@ -77,14 +77,13 @@ void write_log::append(std::uint64_t transaction_id, const std::vector<std::stri
 }
 
 void write_log::clear() {
-  if (file_ && !clear_write_log(file_))
-    fail(errc::storage, "cannot empty the file `writes`: " + text_for(errno));
+  if (file_ && !clear_write_log(file_)) fail_io("cannot empty the file `writes`", errno);
 }
 
 write_log_reader::write_log_reader(const std::filesystem::path& directory)
     : file_(open_write_log(directory)) {
   if (::flock(file_.get(), LOCK_EX) != 0)
-    fail(errc::storage, "cannot lock " + directory.string() + "/writes: " + text_for(errno));
+    fail_io("cannot lock " + directory.string() + "/writes", errno);
 }
 
 std::optional<std::uint64_t> write_log_reader::read(std::uint64_t newest_id, key_set& into) {

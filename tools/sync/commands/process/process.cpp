@@ -630,7 +630,8 @@ result<void> run_continuously(settings file) {
     const auto done = has_database(file) ? with_synchronisation(file, false, work)
                                          : export_to(file, false, on_started);
     if (done || is_stopping()) break;
-    const auto& [code, text, reason] = done.error();
+    const auto code = done.error().code;
+    const auto& text = done.error().context;
     if (!has_started && (code == errc::bad_config || code == errc::not_found)) return done;
     if (std::exchange(last_failure, text) != text)
       log_line(text + (code == errc::expired ? "" : "; trying again"));
