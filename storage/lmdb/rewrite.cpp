@@ -215,6 +215,8 @@ bool file_copy::replace_file() {
   if (store_.failed_) throw failure{*store_.failed_};
   copy(0);
   if (failed_) throw failure{*failed_};
+  TALLYMESH_INVARIANT(database_ == store_.about_.databases.size() && saved_keys_.empty()
+                      && backlog_.keys.empty());
   // The log for backups can still name erased keys, and its transaction ids are those of the
   // old file.
   store_.log_.clear();
@@ -256,6 +258,7 @@ bool file_copy::shrink_old_file(std::size_t max_bytes) {
 rewrite_progress file_copy::advance(std::size_t max_bytes) {
   using stage = rewrite_progress::stage;
   const std::lock_guard lock(mutex_);
+  TALLYMESH_INVARIANT(!target_ || !old_file_);
   if (old_file_ && !shrink_old_file(freed_per_copied * max_bytes)) return {stage::freeing, 100};
   if (!target_) return {stage::done, 100};
   copy(max_bytes);
