@@ -51,8 +51,8 @@ fault refused(activation_fault why, const refusal& cause, const std::string& tex
                             .text = text + ": " + text_of(cause)};
 }
 
-/// Index entries with long keys are not ordered. The migration would skip them without paying
-/// for it.
+/// Refuses a row whose key in one of the indexes is too long. Such entries are not ordered, so
+/// a range in the migration would skip them without paying for it.
 result<void, refusal> check_key_lengths(const table& table, bytes_view row) {
   for (const auto& index : table.indexes)
     if (index_key(table, index, row_view(row)).size() > limits::max_ordered_index_key_bytes)
@@ -89,8 +89,9 @@ bool adds_relation(const table& before, const table& after) {
   return !std::ranges::includes(relations(before), relations(after));
 }
 
-/// A version with `migrate` cannot wait for rows. If it could add such a constraint, any writer
-/// could defeat the vote with one duplicate.
+/// Refuses a version that has `migrate`, and adds `unique` or a reference. Such a version
+/// cannot wait until rows are corrected. So any writer could defeat the vote with one
+/// duplicate.
 fault check_relations(const contract& before, const contract& after) {
   for (const auto& next : after.tables)
     if (const auto* old = before.find_table(next.name); old && adds_relation(*old, next))
@@ -138,6 +139,8 @@ private:
     return refused(activation_fault::too_much_work, paid.error(), "it cannot be loaded");
   }
 
+  /// Checks the declarations, puts the version in force, and tries to convert all rows at once.
+  /// Only that attempt shows whether the gas is enough. If steps are needed, it is rewound.
   fault install(contract_entry next, const actor& proposer) {
     const auto name = next.declared.name;
     if (auto why = check_code(next)) return why;
@@ -190,7 +193,9 @@ private:
     return std::nullopt;
   }
 
-  /// Indexes first, so that the migration can use those of the new version.
+  /// Brings all rows into the form of the new version. Indexes and the tables' own migrations
+  /// come first, so that the contract's `migrate` can use the new indexes. Values and
+  /// constraints are checked after it, so that it can correct rows.
   fault convert(const std::vector<table_plan>& plans, const contract_entry& after,
                 const actor& proposer) {
     const auto left = tx_.gas_limit() - tx_.gas_used();
@@ -231,7 +236,8 @@ private:
     return page;
   }
 
-  /// Reads pages, since the visitor may write to the table. It returns why a row does not fit.
+  /// Calls `visit` with each row of the table, until it returns why a row does not fit. The
+  /// rows are read in pages, since the visitor may write to the table.
   template <class F>
   fault for_each_row(const table_plan& plan, F visit) {
     constexpr std::size_t page_rows = 256;

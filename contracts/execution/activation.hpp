@@ -1,5 +1,16 @@
 // Puts a version of a contract in force inside a transaction, and converts the existing rows of
 // its tables; or begins to do this in steps. CONTRACTS.md explains both. Pure; one thread.
+//
+// A new version may narrow a type, add an index or migrate rows, and no row may break the
+// version in force. If rows were checked in one operation and the version switched in a later
+// one, a bad row could arrive in between. So both happen in the same transaction.
+//
+// There are three outcomes:
+// - The version is in force, and all rows and indexes follow it.
+// - It is refused, and nothing has changed.
+// - The old version stays, with a change in steps (change_steps.hpp). That is for rows that
+//   need too much gas for one operation and, if the caller wants it, for rows that do not fit.
+//   A version whose own `migrate` must run never gets here: it is activated at once or refused.
 #pragma once
 
 #include "contracts/execution/transaction.hpp"

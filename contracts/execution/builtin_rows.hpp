@@ -27,8 +27,10 @@ constexpr bool has_used_share(std::size_t of_account, std::size_t of_node, std::
   return of_node + of_account >= quota;
 }
 
-/// A node has two of each quota on rows such as proposals: one for its own accounts, and one
-/// for all the parties that it hosts. So these neither crowd it out, nor multiply its share.
+/// Finds the quota that counts the author's rows, such as proposals. A node has two of each
+/// quota: one for its own accounts, and one for all the parties that it hosts. With a common
+/// one, hosted parties could crowd the node out. With one for each party, a node could multiply
+/// its share by hosting more.
 struct row_quota {
   row_quota(const mesh_facts& mesh, const actor& author);
   /// Whether a row of this account uses the author's share. A hosted party has one share.

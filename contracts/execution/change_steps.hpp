@@ -1,5 +1,21 @@
 // The steps in which a large table follows a new version of its contract. Each does a bounded
 // part of one phase in one table. CONTRACTS.md has the phases. Pure; one thread.
+//
+// Converting millions of rows in one operation would stop the chain for that time. So each step
+// is an operation of its own, and others run between the steps. The phases:
+//
+//   building -> finishing    all rows fit, and the new version comes into force
+//   building -> undoing      the change is cancelled, or cannot come into force
+//
+// Invariants:
+// - A read gets each row in the form of the version in force, whether it is rewritten or not.
+// - Building rewrites no row, so undoing has only index entries to remove.
+// - While building, a write must fit both versions. So a row that a step has accepted stays
+//   valid.
+// - A step ends by its gas, never by a clock, so that it ends at the same row on all nodes.
+//
+// builtin/mesh/lifecycle.cpp runs the steps and changes the phase. transaction_changes.cpp
+// handles the reads and writes between them.
 #pragma once
 
 #include "contracts/execution/activation.hpp"
@@ -9,7 +25,8 @@ namespace tallymesh::contracts {
 
 constexpr std::string_view progress_table = "mesh.progress";
 
-/// A voter asks when it has stored a step, and again if the next block has none (S33.7).
+/// How often each voter asks for one step (S33.7): when it has stored the previous step, and
+/// again if the next block has none.
 constexpr int max_requests_for_step = 2;
 
 /// A step ends when it has found so many rows that do not fit, since each is recorded.
@@ -45,7 +62,9 @@ struct visited_range {
   key_range keys;
   bool is_building = false;
 };
-/// From a change of mesh.progress. Nothing if it does not record a step with rows.
+/// The keys that a step has visited, from its change of mesh.progress. A step that only builds
+/// indexes changes no row, so the block has no other trace of these keys. Nothing if the change
+/// does not record a step with rows.
 std::optional<visited_range> recorded_step(const change& progress);
 
 constexpr std::string_view changes_table = "mesh.changes";

@@ -23,7 +23,8 @@ result<shared_bytes, refusal> convert_row(code_runner* runner, const contract_en
                                           const table& to, bool migrates, bytes_view key,
                                           bytes_view row, std::uint64_t& gas_left) {
   auto fields = stored_row(row);
-  // The row may be anonymised. See erasure::check_upgrade for fields that are new.
+  // A personal field without a value may have been anonymised. Neither a default nor the
+  // migration may fill it again. See erasure::check_upgrade for fields that are new.
   const auto lacking =
       to.personal.empty() ? std::vector<std::string>() : lacking_personal(to, fields);
   if (migrates) {

@@ -31,6 +31,10 @@ void append_entries(const table& table, std::span<const std::uint8_t> indexes, b
 
 /// The index changes of a block that another node has executed. `tables` and `before` are as
 /// they were before it. A row of which only the digest is known has no entries.
+///
+/// A node that takes the result of a block from others gets its changes, but no index entries.
+/// It must arrive at the same indexes, also in the middle of a change in steps. So it derives
+/// them from the rows that the block has written, and from those that its steps have visited.
 std::vector<index_change> index_changes_of(const execution& block, const table_source& tables,
                                            const contract_set& before,
                                            const contract_set& after, code_runner& runner);

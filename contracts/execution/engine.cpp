@@ -19,8 +19,9 @@ actor acting(const call_facts& facts) {
 
 // --- the price of arguments
 
-/// Takes the elements of a list or a map from `rest`, which begins with their number. Each byte
-/// is visited once, because this comes before the charge.
+/// The price of decoding a list or a map. `rest` begins with the number of its elements, and
+/// they are taken from it. Nobody has paid for this work yet, so it visits each byte at most
+/// once.
 static std::uint64_t decoding_gas(bytes_view& rest, bool has_names) {
   const auto take_length = [&] {
     return read_little_endian<std::uint32_t>(std::exchange(rest, rest.subspan(4)).data());
@@ -101,7 +102,7 @@ result<subject, refusal> subject_of(const contract& contract, map_view arguments
   return subject{*found, content, expected, added};
 }
 
-/// A calling contract can pass what has no valid encoding.
+/// This can fail, because a calling contract can pass a value that has no valid encoding.
 result<value, refusal> decode_argument(bytes_view encoded, std::string_view name) {
   auto decoded = decode<value>(encoded);
   if (!decoded) return refuse(outcome::malformed_arguments, name);
@@ -140,7 +141,8 @@ result<value_map, refusal> convert_expected(const table& table, const value_map&
   return converted;
 }
 
-/// A condition or an addition reads the row, so its outcome would confirm guesses.
+/// Refuses unless the author may read these fields of the row. A condition or an addition reads
+/// them, so its outcome would confirm a guess of their values.
 result<void, refusal> check_may_see(transaction& tx, const table& table,
                                     const value_map& fields, const value_map& owners) {
   const auto actor = acting(tx.facts());
@@ -152,8 +154,8 @@ result<void, refusal> check_may_see(transaction& tx, const table& table,
   return tx.charge_validation(table.fields);
 }
 
-/// The gateway gives an equal value the stored ciphertext, so the outcome would confirm a
-/// guess.
+/// A condition on an encrypted field needs the scope `decrypt`. If the expected value is right,
+/// the gateway replaces it by the stored ciphertext. So the outcome would confirm a guess.
 result<void, refusal> check_may_compare(transaction& tx, const table& table,
                                         const value_map& expected) {
   for (const auto& each : table.encrypted)
@@ -163,7 +165,8 @@ result<void, refusal> check_may_compare(transaction& tx, const table& table,
   return {};
 }
 
-/// Each name that is replaced moves the fields behind it.
+/// Gives fields their present names. Each name that is replaced moves the fields behind it, so
+/// the price is the product of both counts.
 result<void, refusal> replace_aliases(transaction& tx, const table& table, value_map& fields) {
   const auto names = std::min(fields.size(), table.aliases.size());
   TALLYMESH_CHECK(tx.charge(prices.comparison * fields.size() * names));
@@ -206,7 +209,9 @@ result<void, refusal> check_digests(transaction& tx, const value_map& row,
   return {};
 }
 
-/// It needs no right to read: erasures are public, and any store shows whether its row exists.
+/// The condition "not_erased": refuses if the row is absent, and an erasure was the last thing
+/// that happened to it. It needs no right to read, because erasures are public, and any store
+/// shows whether its row exists.
 result<void, refusal> check_not_erased(transaction& tx, const table& table, const bytes& key) {
   TALLYMESH_TRY(const auto present, tx.held(table, key));
   if (present.row) return {};
@@ -218,6 +223,13 @@ result<void, refusal> check_not_erased(transaction& tx, const table& table, cons
   return {};
 }
 
+/// Checks the argument `expect`. It is a map of old values and their digests, for which the row
+/// must exist, or one of these words:
+/// - present, absent: the row exists, or does not.
+/// - new: the table has no trace of this key, not even of a deleted row.
+/// - deleted: the row has existed, and was deleted but not erased.
+/// - not_erased: see `check_not_erased`.
+///
 /// `key`: a row or the values of a key.
 template <class Key>
 result<void, refusal> check_expected(transaction& tx, const table& table, bytes_view expect,
@@ -301,7 +313,9 @@ result<void, refusal> check_may_delete(transaction& tx, const table& table,
   return refuse(outcome::forbidden, table.name);
 }
 
-/// Others could find hidden values by trying, since `no_change` would mean a correct guess.
+/// A store of the values that a row has already ends with `no_change`. That would confirm a
+/// guess to an author who may not read these values, so for such an author the row is written
+/// again.
 result<transaction::same_values, refusal> rule_for_same_values(transaction& tx,
                                                                const table& table,
                                                                given_row row,
@@ -331,7 +345,8 @@ result<value, refusal> store_row(transaction& tx, const contract& contract, map_
   const auto fields =
       decoded.is_null() ? given_fields(encoded_row) : given_fields(*decoded.as<value_map>());
   const given_row row = fields;
-  // A calling contract could pass only ciphertexts of other places, which do not open here.
+  // A calling contract may store no encrypted value. It could only pass a ciphertext from
+  // another row or field, which would not open here.
   for (const auto& each :
        tx.facts().caller.empty() ? std::span<const encrypted_field>() : table.encrypted)
     if (const auto* content = find_given(row, table.fields[each.number].name);
@@ -341,7 +356,8 @@ result<value, refusal> store_row(transaction& tx, const contract& contract, map_
     TALLYMESH_CHECK(check_expected(tx, table, about.expected, row, owners));
   TALLYMESH_TRY(const auto if_same, rule_for_same_values(tx, table, row, owners));
   TALLYMESH_TRY(const auto written, tx.put(table, row, if_same));
-  // This is an outcome for an operation, but not a refusal for a calling contract.
+  // The author of an operation learns that nothing has changed. For a calling contract that is
+  // a success, because a refusal would end its action.
   if (!written && tx.facts().caller.empty()) return refuse(outcome::no_change, "");
   return value();
 }
@@ -354,7 +370,8 @@ result<void, refusal> delete_key(transaction& tx, const table& table, bytes_view
   TALLYMESH_CHECK(check_may_delete(tx, table, owners));
   if (!expected.empty()) TALLYMESH_CHECK(check_expected(tx, table, expected, key, owners));
   TALLYMESH_CHECK(tx.remove(table, key));
-  // A calling contract could take its delete back, and the waiting row would be lost.
+  // A row may wait for this key (transaction::rekey). A delete by a calling contract does not
+  // admit it: the contract could take its delete back, and the waiting row would be lost.
   return tx.facts().caller.empty() ? tx.admit(table, key_of(table, key).value())
                                    : result<void, refusal>();
 }
@@ -365,7 +382,8 @@ result<value, refusal> delete_row(transaction& tx, const contract& contract, map
   return value();
 }
 
-/// Under other owners, the author could read the values that the row takes along.
+/// A row keeps the fields that a rekey does not give. If the new key has other owners, the
+/// author might read them there. So it must have the right to see them under the old key.
 result<void, refusal> check_may_carry(transaction& tx, const table& table, const value_map& row,
                                       const value_map& owners) {
   value_map carried;
@@ -400,6 +418,10 @@ result<value, refusal> rekey_row(transaction& tx, const contract& contract, map_
 
 /// Writes the rows of a set. Names are resolved once, and rights once for each run of rows with
 /// the same owners.
+///
+/// An atomic set is refused with its first bad row. Any other set takes that row back, lists it
+/// in its result, and goes on. Three causes end it anyway: no gas, a full block, and an erasure
+/// while the operation was deferred (S33.8).
 class set_writer {
 public:
   set_writer(transaction& tx, const table& table, row_set set)
@@ -428,7 +450,8 @@ public:
     return returned;
   }
 
-  /// For an order. A source may delete a row that the chain has refused or retired.
+  /// Writes one row, for a transaction with an `order`. Deleting a missing row is no error
+  /// here, because a user's database may delete a row that the chain has refused or retired.
   result<void, refusal> write_next() {
     if (next_ == 0) TALLYMESH_CHECK(sort_fields());
     const auto done = write(next_++);
@@ -489,7 +512,9 @@ private:
     return owners;
   }
 
-  /// Only for the reasons that a gateway can have.
+  /// In a set that is not atomic, the gateway replaces an invalid row by a map with the reason,
+  /// so that the receipt lists it with the other refused rows. Only the reasons that a gateway
+  /// can have are accepted.
   static refusal refusal_by_gateway(map_view refused) {
     using enum outcome;
     const auto text_named = [&](std::string_view name) {
@@ -584,7 +609,8 @@ result<value, refusal> engine::perform_set(transaction& tx, std::string_view con
 result<value, refusal> engine::perform_one_of_many(transaction& tx, const operation_step& step,
                                                    std::uint64_t long_work_gas) {
   TALLYMESH_CHECK(tx.charge(prices.operation));
-  // Its actions change the accounts and contracts under which the steps were admitted.
+  // An action of `mesh` cannot be a step, because it changes the accounts and contracts under
+  // which the steps were admitted.
   if (step.contract == "mesh") return refuse(outcome::forbidden, step.contract);
   tx.limit_activation(long_work_gas - std::min(long_work_gas, tx.gas_used()));
   return perform_step(tx, step.contract, step.action, step.arguments);
@@ -686,6 +712,8 @@ engine::enter(transaction& tx, std::string_view contract_name, std::string_view 
   if (tx.rules().is_frozen(contract.name)) return refuse(outcome::frozen, contract.name);
   if (tx.facts().lacks_signature && is_signed_by_keyed_parties(contract.name))
     return refuse(outcome::unsigned_operation, contract.name);
+  // A contract that needs the author's signature must not be reached through one that needs
+  // none.
   if (tx.facts().caller.empty())
     author_signed_ = contract.author_signs;
   else if (contract.author_signs && !author_signed_)
@@ -768,6 +796,8 @@ private:
 result<void, refusal> engine::check_row(transaction& tx, const table& where,
                                         const value_map& row) {
   const auto* entry = &tx.rules().owner_of(where);
+  // While a change is building, rows are also checked against the next version. Its `check` is
+  // in the program of that version.
   if (entry->change && entry->change->after->declared.find_table(where.name) == &where)
     entry = entry->change->after.get();
   const auto code = program_of(*entry);

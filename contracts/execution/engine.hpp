@@ -1,6 +1,18 @@
 // Performs one action inside a transaction: finds the contract, checks rights, converts
 // arguments, and runs the native, built-in or Lua action. Keeps the compiled programs of all
 // contracts with code. Owned by the executor; one thread.
+//
+// An operation is one action, a set of rows for one table, or a transaction of several steps.
+// The gateway has checked it already, but a faulty node can put anything into its batches. So
+// the engine checks form, types and rights again, and answers with a refusal.
+//
+// The outcome is on the chain, and must not tell the author what it may not read. Say an
+// account may store rows, but not see the field `salary`. If a store of the present value ended
+// with `no_change`, the account could find a salary by trying. So such a store is written
+// again, and a condition needs the right to see its fields.
+//
+// Between operations the engine keeps only the programs. They are a cache, so gas never depends
+// on whether one is compiled already.
 #pragma once
 
 #include "contracts/execution/transaction.hpp"
@@ -45,6 +57,10 @@ private:
                                          const row_set& set);
   result<value, refusal> perform_set(transaction& tx, std::string_view contract_name,
                                      row_set set);
+  /// Performs several transactions of a user's database as one operation. A step can be a set
+  /// of rows, and `order` says from which step the next row comes, and where each transaction
+  /// ends. Constraints must hold at each end. The result marks the last change of each
+  /// transaction.
   result<value, refusal> perform_in_order(transaction& tx,
                                           std::span<const operation_step> steps,
                                           std::span<const ordered_row> order);
@@ -54,6 +70,8 @@ private:
   result<value, refusal> perform_step(transaction& tx, std::string_view contract_name,
                                       std::string_view action_name,
                                       const encoded_map& arguments);
+  /// The checks that come before each action: the contract exists and is not frozen, the author
+  /// has the scope, and no signature is missing.
   result<const contract_entry*, refusal> enter(transaction& tx, std::string_view contract_name,
                                                std::string_view action_name);
   result<value, refusal> run_action(transaction& tx, const contract_entry& entry,

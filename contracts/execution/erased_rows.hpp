@@ -20,7 +20,8 @@ value erased_row_id(std::string_view table, bytes_view key);
 /// The height of the last order for this key; 0 if there was none.
 block_height erased_height(const contract_set& rules, const overlay& over,
                            const table_source& below, std::string_view table, bytes_view key);
-/// erasure_reach::before of the last order for which this was not an earlier key.
+/// The changes of this key before this place are erased. It is erasure_reach::before of the
+/// last order that has named the key itself, and not as an earlier key of a row that has moved.
 change_place erased_before(const contract_set& rules, const overlay& over,
                            const table_source& below, std::string_view table, bytes_view key);
 /// The present names of the fields that the row with this identity has lost. Ascending.
@@ -34,7 +35,8 @@ bool has_lost_values(const contract_set& rules, const overlay& over, const table
 
 // For readers that have no table_source.
 
-/// The key in `anonymised_rows_table`.
+/// The key in `anonymised_rows_table` for the row with this identity. Its entry there is called
+/// its guard: it lists the fields that must stay without a value.
 bytes guard_key(const contract_set& rules, change_place created);
 /// As `anonymised_fields`. `guard`: the stored row with that key.
 std::vector<std::string> guarded_fields(const table& table, bytes_view guard);

@@ -1,5 +1,9 @@
 // What the chain no longer keeps (S42): rows below the floor of their table, and ids up to the
 // horizon. Pure functions; any thread.
+//
+// A table can retire rows by a date in their key. A retired key leaves no trace, so an old file
+// could be loaded and settled a second time. The floor prevents that: it is a date that only
+// rises, and no new row can be stored below it.
 #pragma once
 
 #include "contracts/model/contract_set.hpp"

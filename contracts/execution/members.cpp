@@ -177,6 +177,8 @@ result<void, refusal> set_mesh(transaction& tx, mesh_facts next) {
     if ((after.host || after.moved_height > 0) && as_hosted(before) != as_hosted(after))
       TALLYMESH_CHECK(store_party(tx, next, i));
   }
+  // The voter set of genesis has no row until the first sealing. It gets one now, because
+  // `version_in_force` needs it until the new epoch begins.
   if (next.newest != now.newest) {
     if (next.newest.epoch != now.newest.epoch)
       TALLYMESH_CHECK(store_voter_set(tx, now.newest, 0));
@@ -206,7 +208,7 @@ static mesh_facts::party& read_name(mesh_facts& mesh, const value_map& row) {
   return x;
 }
 
-/// After the nodes, which its host is one of.
+/// Call it after all nodes are read, because it finds the host by its name.
 static void read_party(mesh_facts& mesh, const value_map& row) {
   auto& x = read_name(mesh, row);
   x.host = find(row, "host") ? mesh.index_of(text_in(row, "host")) : std::nullopt;

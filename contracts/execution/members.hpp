@@ -47,7 +47,8 @@ inline std::uint64_t copying_gas(const mesh_facts& mesh) {
   return prices.visited * (mesh.parties.size() + mesh.newest.voters.size());
 }
 
-/// Of the epoch in which this operation is executed. A change of results depends on it.
+/// The mesh version of the epoch in which this operation is executed. Code that changes a
+/// result keeps the old behavior for lower versions, because old blocks are executed again.
 result<mesh_version, refusal> version_in_force(transaction& tx);
 
 /// `before`, changed by the fields bytes_per_day and gas_per_second. 0 removes a limit.

@@ -57,7 +57,8 @@ result<std::int64_t, refusal> note_departure(transaction& tx, const table& table
   TALLYMESH_TRY(const auto known, tx.get(table_name, entry_id(table.full_name, key, created)));
   const auto keys = known ? number_in(*known, "keys") : 1;
   auto row = row_of(table, key, created);
-  // So far the row had no entry, so no order for this key has spared it.
+  // Once the row has an entry, `is_erased` asks only that. So a new entry takes over the last
+  // order for this key. That order has not spared the row, because the row had no entry.
   if (const auto before = known ? change_place() : tx.erased_before(table, key);
       created < before)
     put_place(row, "before", before);

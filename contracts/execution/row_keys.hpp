@@ -1,6 +1,14 @@
 // The table `erasure.row_keys` has all keys of the rows whose key has changed, so that an
 // erasure finds their whole history. A row is named by the change that has created it. Pure;
 // one thread.
+//
+// Say a customer's row moves from key A to key B, and another customer then gets key A. Erasing
+// B must also remove the first row's history under A, or its values would stay readable. It
+// must not touch the second row. The key alone cannot tell the two apart.
+//
+// So a row gets one entry for each of its keys, from its first move on. The entry has the
+// change by which the row has left that key, and how far orders have erased its history there.
+// A row that has never moved has no entry; erased_rows.hpp covers it.
 #pragma once
 
 #include "contracts/execution/transaction.hpp"
@@ -9,18 +17,21 @@
 namespace tallymesh::contracts::row_keys {
 
 constexpr std::string_view table_name = "erasure.row_keys";
-/// Of all rows that one erasure concerns.
+/// An erasure writes an order for each key. So this limits the keys of all rows that one
+/// erasure concerns: a row, and the deleted ones that have ended under the same key.
 constexpr std::int64_t max_keys = 1000;
 
 /// The key in `table_name`. `table`: "contract.table"; `key`: encoded.
 bytes entry_key(const contract_set& rules, std::string_view table, bytes_view key,
                 change_place created);
 
-/// Returns how many keys the row has had.
+/// Records that the row has left `key` by the change `departure`. Returns how many keys the row
+/// has had.
 result<std::int64_t, refusal> note_departure(transaction& tx, const table& table,
                                              const bytes& key, change_place created,
                                              change_place departure);
-/// `keys`: from `note_departure`. Refusals: out_of_range, beyond `max_keys`.
+/// Records that `key` is now the last key of the row. `keys`: from `note_departure`. Refusals:
+/// out_of_range, beyond `max_keys`.
 result<void, refusal> note_arrival(transaction& tx, const table& table, const bytes& key,
                                    change_place created, std::int64_t keys);
 

@@ -1,5 +1,10 @@
 // Reads the active contracts, accounts and parties from the tables of the built-in contract
 // `mesh`. The tables at a height thus determine them at that height. Pure; any thread.
+//
+// A running node gets new contracts and accounts from the transaction that sets them. A node
+// that restarts, or takes a block's result from others, has only the tables. It must get
+// exactly the same set from them, or it would execute the next block differently. So whatever
+// changes the set also writes it there: `store_layout`, `set_mesh`, and the actions of `mesh`.
 #pragma once
 
 #include "contracts/execution/transaction.hpp"

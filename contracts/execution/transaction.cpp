@@ -146,7 +146,9 @@ std::uint32_t transaction::changes() const {
 
 // --- salts
 
-/// `found`: as it is stored. A sum, because a row that is read twice would cancel out of a XOR.
+/// Mixes the salt of a row into the secret for `salt_for`. `found` must be as it is stored,
+/// with the salt at its end. We add, because a row that is read twice would cancel out of a
+/// XOR.
 void transaction::add_to_secret(const table& table, const held_row& found) {
   if (!table.is_salted || !found.row || found.row->size() < sizeof(content_salt)) return;
   const auto [low, high] = words_of(found.row->end() - sizeof(content_salt));
@@ -163,7 +165,8 @@ content_salt transaction::salt_for(bytes_view purpose) const {
   return salt;
 }
 
-/// For the next change.
+/// Appends the salt for the next change. It depends on the place of that change, so each write
+/// gets another one.
 shared_bytes transaction::salted(bytes_view row) const {
   std::array<std::uint8_t, 8 + 4> place;
   write_little_endian(&place[0], next_place().height);
@@ -477,7 +480,9 @@ result<void, refusal> transaction::check_relations(const table& table, const byt
   return check_references(table, row);
 }
 
-/// Each violation begins with a write that sees it, so only these writes are checked again.
+/// A transaction may store a row before the one that it refers to, so a broken constraint
+/// counts only if it is still broken at the end. Each violation begins with a write that sees
+/// it. So we remember these writes, and `check_deferred` need not check any others.
 result<void, refusal> transaction::refuse_or_defer(refusal broken, deferred_check later) {
   if (!deferring_step_ || broken.why == outcome::out_of_gas) return broken;
   later.step = *deferring_step_;
@@ -599,8 +604,12 @@ result<bool, refusal> transaction::put(const table& to, given_row row, same_valu
   return put(std::move(at), row, then);
 }
 
-/// Databases replace a row by a delete and an insert. If that made a new row, it would end the
-/// guard of an anonymised one. Rows of built-in contracts that cannot be erased are exempt.
+/// Databases replace a row by a delete and an insert. The lost fields of an anonymised row are
+/// recorded under its identity. If the insert made a new row, it could fill these fields again.
+/// So a row that is deleted and stored within one transaction stays the same row.
+///
+/// That does not hold if the row has left for a new key, and took its identity along. `put`
+/// does not ask for rows of built-in contracts that cannot be erased.
 std::optional<change_place> transaction::identity_at(const held_row& found) const {
   if (found.row) return found.created;
   const auto [height, index] = found.last_change;
@@ -673,7 +682,8 @@ result<bool, refusal> transaction::put_as(std::optional<change_place> identity, 
   }
   if (then == same_values::keep && at.exists() && has_same_fields(*at.before.row, after))
     return false;
-  // Also with the same values: `write_again` is for authors who must not learn that.
+  // This also refuses a row that has these values already. `write_again` is for authors who
+  // must not learn whether it has.
   if (to.is_append_only && at.exists()) return refuse(outcome::wrong_state, to.name);
   if (after.size() > limits::max_row_bytes) return refuse(outcome::too_large, to.name);
   TALLYMESH_CHECK(may_change(to, at.key));
@@ -770,6 +780,9 @@ result<void, refusal> transaction::write_deletion(opened_row at) {
   return {};
 }
 
+/// A change of the key is a delete and a store, which `link_write` joins. To swap the keys A
+/// and B, the first call deletes A, finds B taken, and leaves its row in `moving_`. The second
+/// one deletes B, admits the waiting row there, and stores its own row under A.
 result<void, refusal> transaction::rekey(const table& table, std::span<const value> key,
                                          value_map row) {
   TALLYMESH_TRY(const auto old_key, key_of(table, key));

@@ -2,6 +2,24 @@
 // and events. Its effects are kept or rolled back as a whole. Native store and delete, actions
 // in Lua (contracts/lua/host.hpp) and the built-in contracts all go through it. Pure; one
 // thread.
+//
+// An action may store an order, and then find that the payer cannot settle it. The order must
+// not stay. So writes go into the overlay at once, where later reads see them, and `rewind`
+// takes them back together with events, effects and new contracts. A function that refuses can
+// have written something already; its caller rewinds.
+//
+// Invariants:
+// - Results and gas follow from the chain alone, never from a cache or from what this node has
+//   stored. All nodes must run out of gas at the same point.
+// - `gas_used()` never exceeds `gas_limit()`. Rewinding gives no gas back, because the work was
+//   done.
+// - Each change of a row goes through `write`, together with its index entries.
+// - Between `defer_constraints` and `check_deferred`, rows may break `unique` and `references`,
+//   and a row may wait for its new key. After `check_deferred` has succeeded, none of this is
+//   left.
+//
+// One object serves one operation. An operation with an `order` has several transactions of a
+// user's database, and `check_deferred` ends each of them.
 #pragma once
 
 #include "contracts/execution/builtins.hpp"
@@ -176,8 +194,8 @@ public:
   result<bool, refusal> put(opened_row at, std::initializer_list<given_field> row) {
     return put(std::move(at), given_row(row.begin(), row.size()));
   }
-  /// Later stores of this row are refused (wrong_state), because the erasure takes the
-  /// arguments of this operation.
+  /// Notes that this operation erases the row. Its later stores of the row are refused
+  /// (wrong_state), because the erasure also removes the arguments of this operation.
   void note_erased(const table& table, bytes key) { erased_.emplace(&table, std::move(key)); }
   bool has_erased(const table& table, const bytes& key) const {
     return erased_.contains({&table, key});
@@ -202,10 +220,13 @@ public:
   std::vector<std::string> anonymised_fields_of(const table& table,
                                                 const held_row& stored) const;
   /// S33.8: refuses a deferred operation if the row was erased while it waited (wrong_state).
+  /// The operation was ordered before the erasure, so it could bring the erased values back.
   result<void, refusal> check_not_erased(const table& table, bytes_view key);
   /// Why `check_not_erased` has failed. This holds even if the calling action continues.
   const std::optional<refusal>& refusal_by_erasure() const { return refusal_by_erasure_; }
-  /// Whether the operation has looked for a row that was erased or anonymised.
+  /// Whether the operation has looked for a row that was erased or anonymised. If it is
+  /// refused, its arguments can have that row's values, and the nodes must erase them, too
+  /// (S33.8).
   bool has_sought_erased_row() const;
   /// Refusals: not_found, referenced, and those of the guards.
   result<void, refusal> remove(std::string_view table, std::span<const value> key);
@@ -216,9 +237,12 @@ public:
 
   /// The party whose account has created the row, which must exist.
   result<node_index, refusal> creator_of(const held_row& stored);
-  /// Deletes the row even if it is settled; or instead, a row that refers to it and to which no
-  /// other refers. Refusals: block_full; forbidden, if one of these rows is frozen or has
-  /// another creator, or if the references are a cycle or more than 1,000 deep.
+  /// One step in deleting a row together with the rows that refer to it. It follows the
+  /// references to a row to which no other refers, and deletes that one, even if it is settled.
+  /// If nothing refers to the named row, that is the row itself.
+  ///
+  /// Refusals: block_full; forbidden, if a row on the way has another creator or is in another
+  /// contract that is frozen, or if the references are a cycle or more than 1,000 deep.
   result<void, refusal> remove_last_referrer(const table& table, bytes key, node_index creator);
 
   /// Gives a row the key of `row`, and keeps the values that `row` lacks. If another row has
@@ -226,7 +250,8 @@ public:
   /// refusal must end the operation. Refusals: missing_field (a ciphertext opens only under its
   /// key), out_of_range (see row_keys.hpp), and those of `remove` and `put`.
   result<void, refusal> rekey(const table& table, std::span<const value> key, value_map row);
-  /// Stores the row that waits for this key, which has just become free.
+  /// `key` has just become free. If `rekey` has left a row waiting for it, this stores that
+  /// row.
   result<void, refusal> admit(const table& table, const bytes& key);
 
   /// S42.2: whether a row with this key, which does not exist, may have been retired.
@@ -280,7 +305,8 @@ public:
   /// An event for the receipt and for subscribers. Refusals: too_large, out_of_range (too
   /// many), malformed_arguments (no name, or the map cannot be decoded).
   result<void, refusal> emit(std::string_view name, value_map fields);
-  /// An action has got this row; with an empty key, any row of the table.
+  /// Notes that an action has read this row; with an empty key, any row of the table. What the
+  /// action returns can have values of the row, so erasing the row also removes the result.
   void note_read(const table& table, bytes_view key);
   /// For keeping what the operation returns in its receipt. Refusals: too_large, block_full.
   result<void, refusal> charge_result(const value& returned);
@@ -326,11 +352,13 @@ public:
     gas_used_ = used;
     return out;
   }
-  /// Call it before `separate_gas`. An operation with a small limit must not begin long work.
+  /// Call it before `separate_gas`. An operation with a small limit must not begin long work,
+  /// so it runs out of gas here.
   result<void, refusal> allow_long_work() {
     return gas_limit_ < min_gas_for_long_work ? charge(UINT64_MAX) : result<void, refusal>();
   }
-  /// Until it is destroyed, work is paid from a separate budget.
+  /// Until it is destroyed, work is paid from a separate budget. Afterwards the operation has
+  /// as much gas left as before, but `gas_used()` includes that work.
   class separate_gas {
   public:
     separate_gas(transaction& tx, std::uint64_t budget)
@@ -366,10 +394,15 @@ public:
   std::uint32_t changes() const;
   const effect_counts& effects() const { return effects_; }
   std::vector<event> take_events() { return std::move(events_); }
-  /// Of the result. Rewinding keeps them, because the action still has the values.
+  /// The rows from which the result can have values (`note_read`). Rewinding keeps them,
+  /// because the action still has the values.
   const std::set<bytes>& sources() const { return sources_; }
-  /// For what the operation has produced; each `purpose` gets another one. Nobody can compute
-  /// it after the operation, or any row that it has read so far, is erased.
+  /// A salt for what the operation has produced; each `purpose` gets another one.
+  ///
+  /// An erased value leaves its digest on the chain. Without a salt, anyone could find a short
+  /// value, such as a phone number, by trying. All nodes need the same salt, so it cannot be
+  /// drawn here. It derives from the salts of the operation and of all rows that it has read so
+  /// far. Once one of these is erased, nobody can compute it again.
   content_salt salt_for(bytes_view purpose) const;
 
 private:
@@ -377,9 +410,11 @@ private:
   result<void, refusal> charge_size(const held_row& found);
   void add_to_secret(const table& table, const held_row& found);
   shared_bytes salted(bytes_view row) const;
+  /// Remembers the key for `has_sought_erased_row`, if its row can have lost values.
   void note_if_erasable(const table& table, const bytes& key, const held_row& found);
   result<const table*, refusal> table_named(std::string_view full_name) const;
-  /// Index entries that this block removed cost as much as others.
+  /// Charges for the start, and for each entry that the current block has removed. It does not
+  /// charge for the entries that the visitor gets.
   result<void, refusal> walk_index(const table& table, std::uint8_t index,
                                    const key_range& range,
                                    const table_source::entry_visitor& visit);
@@ -428,7 +463,9 @@ private:
   };
 
   node_index home_of(const actor& account) const;
-  /// For the next write. `keeps_row`: the row exists before and after it.
+  /// The facts for the next write of a migration. A row that it only rewrites in its own
+  /// contract keeps the author of its values. All other changes are the proposer's.
+  /// `keeps_row`: the row exists before and after the write.
   result<migration_facts, refusal> migration_of(const table& table, change_place previous,
                                                 bool keeps_row);
 
@@ -445,6 +482,8 @@ private:
   result<void, refusal> remove_other_entries(const table_change& change, const bytes& key,
                                              const held_row& stored,
                                              std::vector<index_change>& to);
+  /// What a write does to the indexes of the version that is not in force. While building, the
+  /// new row must fit that version, too. Refusals: breaks_next_version, out_of_gas.
   result<std::vector<index_change>, refusal>
   other_entries_moved(const table_change& change, const bytes& key, const held_row& before,
                       const std::optional<shared_bytes>& after);
@@ -461,6 +500,7 @@ private:
   effect_counts effects_;
   std::vector<event> events_;
   std::size_t event_bytes_ = 0;
+  /// See `note_erased`.
   std::set<std::pair<const table*, bytes>> erased_;
   std::optional<std::uint16_t> deferring_step_;
   std::vector<deferred_check> deferred_; ///< not rewound, since checking again is harmless

@@ -1,4 +1,10 @@
-// The part of a transaction that concerns tables which change in steps.
+// The part of a transaction that concerns tables which change in steps (change_steps.hpp).
+//
+// Such a table has the indexes of two versions, and operations write to it between the steps.
+// Say a step has indexed the rows up to key 500, and then an operation changes row 7. No step
+// visits that row again, so the write itself must check it against the new version, and move
+// its entries in the new indexes. After the switch, it is the other way round: a read must
+// convert a row that no step has rewritten yet.
 #include "contracts/execution/conversion.hpp"
 
 #include <algorithm>
@@ -80,7 +86,8 @@ result<void, refusal> transaction::append_new_entries(const table_change& change
                                                    key, row, max_converted_row_gas)
                                        : row;
   if (next) append_entries(*plan.after, plan.added, key, *next, add, to);
-  // A row that cannot be converted has no such entries.
+  // A row that cannot be converted has no such entries, so that is no error. But if the
+  // conversion has failed for lack of gas, the row may have some, and the caller must fail.
   return next || gas_used_ < gas_limit_ ? result<void, refusal>() : charge(UINT64_MAX);
 }
 
@@ -125,12 +132,15 @@ result<void, refusal> transaction::follow_change(const table& table, const bytes
   } else {
     TALLYMESH_CHECK(remove_other_entries(change, key, stored, moved));
   }
+  // A row that does not fit gets its entries, too. Otherwise a later duplicate of it would go
+  // unnoticed.
   if (!fits && moved.empty())
     TALLYMESH_CHECK(append_new_entries(change, key, *stored.row, true, moved));
   const bool is_run = change.phase == change_phase::building && change.plan.builds_in_runs();
   TALLYMESH_CHECK(charge((is_run ? run_entry_gas : step_entry_gas) * moved.size()));
   auto present = stored;
   TALLYMESH_CHECK(make_present(table, key, present));
+  // `write` finds the entries to remove by itself, so `moved` is not needed then.
   if (!has_same_fields(*stored.row, *present.row))
     return write(table, key, stored, std::move(present.row), {});
   over_.change_entries(moved);

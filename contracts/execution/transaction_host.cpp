@@ -81,9 +81,10 @@ result<std::optional<shared_bytes>, refusal> transaction_host::get(std::string_v
   return std::optional(shared_bytes(encode(row)));
 }
 
-/// A range begins with a search in each sorted run of its table. One with many scattered writes
-/// has about a dozen, each half as costly as a lookup. Gas must be the same at nodes that have
-/// merged theirs, so each range of a contract pays for that many.
+/// The ledger keeps a table in sorted runs, and a range begins with a search in each. A table
+/// with many scattered writes has about a dozen runs, and a search costs half a lookup. Gas
+/// must be the same at nodes that have merged their runs, so each range of a contract pays for
+/// that many.
 static constexpr std::uint64_t run_searches_gas = 12 * prices.look_up / 2;
 
 result<std::vector<value_map>, refusal>
@@ -182,8 +183,9 @@ result<void, refusal> transaction_host::erase(std::string_view table, const valu
 result<void, refusal> transaction_host::settle(const value_map& fields) {
   if (native().settle_for == nullptr) return refuse(outcome::unknown_action, "settle");
   TALLYMESH_CHECK(tx_.require(permission::settle, running_.declared.name));
-  // Whether a settlement fits reveals a balance. So nodes must know before they try a proposed
-  // file whether it can settle, and it must not hide that by computing the function's name.
+  // Whether a settlement succeeds reveals something about a balance. So before nodes try a
+  // proposed file, they must know whether it can settle. A file could hide that by computing
+  // the name of the function. So only a file with the word "settle" in its source may settle.
   const auto word = running_.source.find("settle");
   TALLYMESH_CHECK(tx_.charge(prices.byte * std::min(word, running_.source.size())));
   if (word == std::string::npos) return refuse(outcome::forbidden, "settle");

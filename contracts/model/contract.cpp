@@ -214,7 +214,8 @@ bool contract::has_encrypted_fields() const {
   return std::ranges::any_of(tables, [](const table& x) { return !x.encrypted.empty(); });
 }
 
-/// Not datetime: its text is converted, so a text with another offset would name the same row.
+/// Whether a text is stored as it is given. A datetime is not: it is converted, so a text with
+/// another offset would name the same row.
 static bool is_plain_text(field_kind x) {
   return x == field_kind::text || x == field_kind::one_of || x == field_kind::date;
 }

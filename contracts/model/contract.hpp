@@ -159,7 +159,7 @@ struct reference {
   std::uint8_t index = 0; ///< an index over `fields`, to find the rows that refer to a row
 };
 
-/// encryption.md
+/// A field whose values only its readers can decrypt (encryption.md).
 struct encrypted_field {
   field_number number = 0;
   std::vector<grantee> readers; ///< who gets the keys: tiers, parties and party_in
@@ -256,7 +256,8 @@ struct table {
   const encrypted_field* find_encrypted(std::string_view name) const;
 };
 
-/// It is encrypted for a field of the row whose key is in the parameters of the same names.
+/// A parameter that is encrypted for a field of one row. The key of that row is in the
+/// parameters that are named like the fields of the key.
 struct encrypted_param {
   std::string param, table, field; ///< `table`: without the contract
 };
@@ -310,7 +311,8 @@ bool covered_in_part(const std::vector<grantee>& list, const actor& actor);
 /// Whether the list gives the right for the rows that `actor` has created.
 bool covers_author(const std::vector<grantee>& list, const actor& actor);
 
-/// Only this one also asks the scopes. The engine checks those for changes at each step.
+/// Of these functions, only `may_read` also asks the account's scopes. For changes, the engine
+/// checks the scope before each step.
 bool may_read(const table& x, const actor& actor, const value_map& row = {});
 bool may_store(const table& x, const actor& actor, const value_map& row = {});
 bool may_delete(const table& x, const actor& actor, const value_map& row = {});

@@ -52,7 +52,8 @@ result<void> contract_set::linked_contracts::link(const table& table) {
   return {};
 }
 
-/// Rows that the next version refers to must stay, too. A table that this set lacks, or has
+/// While a change is building, writes must fit the next version, too. So a row cannot be
+/// deleted if a reference of that version points to it. A table that this set lacks, or has
 /// with another key, has no such rows.
 void contract_set::linked_contracts::link_next_version(const table& table) {
   if (!table.change || table.change->phase != change_phase::building) return;

@@ -22,12 +22,15 @@ using contract_set_ptr = std::shared_ptr<const contract_set>;
 
 /// What an activated `candidate` could read but `actor` may not: the first such table, hidden
 /// field or action, for example "people.cards.pin". Nothing if there is none.
+///
+/// A contract reads with its own rights. So the results of trying a candidate on real rows
+/// could show an account what the account itself may not read.
 std::optional<std::string> beyond_rights(const contract_set& rules, const contract& candidate,
                                          const actor& actor);
 
 class contract_set {
 public:
-  /// A reference to a table.
+  /// A reference, as seen from the table that it points to.
   struct referrer {
     const table* referring = nullptr;
     std::size_t reference = 0; ///< index into table::references

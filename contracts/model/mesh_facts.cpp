@@ -28,6 +28,8 @@ bool mesh_facts::seal_if_ready() {
   std::size_t absent = 0;
   for (node_index i = 0; i < parties.size(); ++i) {
     const auto& member = parties[i];
+    // A candidate joins only with an offer. One that never starts would count as a faulty
+    // voter.
     const bool joins = member.role == node_role::candidate && member.offered; // S21.2
     if (member.role != node_role::voter && !joins) continue;
     if (!member.offered) ++absent;
@@ -39,7 +41,10 @@ bool mesh_facts::seal_if_ready() {
   // S19.3: after a recovery, two or three voters can stay as many, or grow one by one.
   const bool may_be_few = voters() == 1 ? size == 1 : size >= voters();
   if ((size < 4 && !may_be_few) || size > limits::max_nodes) return false;
-  if (absent > std::min(faulty(), (size - 1) / 3)) return false; // S21.3
+  // S21.3: a voter without an offer keeps its old key, and may be down. With more such voters
+  // than the new set tolerates, its epoch could begin without a quorum. With more than the old
+  // set tolerates, a quorum of old keys could survive, and be stolen later.
+  if (absent > std::min(faulty(), (size - 1) / 3)) return false;
   for (node_index i = 0; i < parties.size(); ++i) {
     auto& member = parties[i];
     if (member.role == node_role::leaving) {

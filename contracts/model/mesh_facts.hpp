@@ -1,5 +1,15 @@
 // The parties of the mesh with their nodes and accounts, as contracts know them
 // (contracts/parties.md). Value types; any thread.
+//
+// The role of a node changes by decisions of the voters, and when a voter set is sealed:
+//
+//   candidate -> voter -> leaving -> retired
+//   invited -> observer -> retired
+//
+// A leaving voter can be kept, and a node that does not vote retires at once when it is
+// removed. A recovery makes the voters that it leaves out candidates again, unless it excludes
+// them. A party keeps its number and name for ever, because rows, rights and operation ids name
+// it. If a number were used again, a newcomer would inherit all these.
 #pragma once
 
 #include "contracts/model/by_name.hpp"

@@ -80,6 +80,8 @@ static bool accepts_all_rows(const table& a, const table& b) {
          && has_same_keys(a, a.key, b, b.key);
 }
 
+/// Whether `b` has a `unique`, a reference or a `check` that the rows of `a` have not passed.
+/// Equal slots mean the same index. A `check` without a digest counts as new.
 static bool has_new_constraints(const table& a, const table& b) {
   const auto was_unique = [&](std::uint8_t index) {
     return std::ranges::any_of(a.unique, [&](auto i) { return a.slot(i) == b.slot(index); });

@@ -38,6 +38,11 @@ struct table_plan {
 bool has_same_key(const table& before, const table& after);
 
 /// Gives each index of `after` the slot of the same index in `before`, or else a free one.
+///
+/// Entries are stored under the slot of their index, not under its position in the file.
+/// Otherwise, a new index at the top of the list would make all others need a rebuild. A new
+/// index never gets a slot of `before`, because both versions have entries during a change in
+/// steps.
 void assign_slots(const contract& before, contract& after);
 /// One plan for each table of `before`, which refers to both arguments. Call assign_slots
 /// first.
@@ -61,6 +66,10 @@ struct table_change : contract_change {
   table_plan plan; ///< refers to `before` and `after`
 
   /// Whether a row with this last change can have entries in the version that is not in force.
+  ///
+  /// While building, any row can. Later, a write removes such entries, so a row that was
+  /// written in the present phase has none. While undoing, a row has some only if building has
+  /// reached it: by a write, or by a step.
   bool has_other_entries(bytes_view key, change_place last) const;
 };
 

@@ -45,7 +45,8 @@ std::optional<double> float_from_text(const field& type, std::string_view text) 
   return float_from_text<float>(text);
 }
 
-/// The C++ standard determines these digits.
+/// The shortest text that identifies the number. The C++ standard determines these digits, so
+/// all nodes write the same.
 std::string float_text(const field& type, double number) {
   if (std::isnan(number)) return "NaN";
   if (std::isinf(number)) return number < 0 ? "-Infinity" : "Infinity";
@@ -81,7 +82,8 @@ std::size_t ordered_bytes(const field& type) { return type.is_float() ? 8 : 16; 
 
 // --- JSON
 
-/// Gas pays for only a few nanoseconds a byte, so it looks at single characters.
+/// Checks the grammar of JSON and builds nothing. Gas pays for only a few nanoseconds a byte,
+/// so it compares single characters. It does not recurse, so any depth is safe.
 class json_scanner {
 public:
   explicit json_scanner(std::string_view text) : rest_(text) {}
@@ -252,7 +254,8 @@ std::optional<std::string> take_ordered_number(const field& type, bytes_view& ra
           {.kind = field_kind::float64},
           std::bit_cast<double>((bits & float_sign) != 0 ? bits ^ float_sign : ~bits))
                       : units_text(static_cast<int128>(ordered ^ decimal_sign), type.scale);
-  // Not all bytes are those of a value.
+  // Some byte sequences are the encoding of no value, such as a NaN with a payload. They are
+  // found by encoding the result again.
   const auto again = ordered_number(type, text);
   if (!again || !std::ranges::equal(*again, taken)) return std::nullopt;
   return type.is_float() ? canonical_text(type, text) : text;

@@ -1,6 +1,7 @@
-// The types whose values are stored as texts, although they are none: times, long decimals,
-// floats, UUIDs and JSON. Each value has one text, so equal values have equal digests, and Lua
-// cannot compute with them. Pure functions; any thread.
+// Types that are stored as texts, although they are no texts: times, long decimals, floats,
+// UUIDs and JSON. Lua cannot compute with them, so no rounding can differ between nodes. Except
+// in JSON, each value has one text, so that equal values have equal digests. Pure functions;
+// any thread.
 #pragma once
 
 #include "contracts/model/contract.hpp"
@@ -25,7 +26,8 @@ std::optional<bytes> ordered_number(const field& type, std::string_view text);
 std::optional<std::string> take_ordered_number(const field& type, bytes_view& raw);
 
 /// Whether this is one value by the grammar of RFC 8259, at any depth. It does not check UTF-8.
-/// Libraries differ in their limits for numbers and escapes, and all nodes must agree.
+/// We use no library for this, because libraries differ in their limits for numbers and
+/// escapes, and all nodes must agree.
 bool is_json(std::string_view text);
 
 } // namespace tallymesh::contracts

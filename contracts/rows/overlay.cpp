@@ -65,7 +65,8 @@ overlay::table_rows& overlay::table_of(std::string_view name) {
   return found != tables_.end() ? found->second : tables_[std::string(name)];
 }
 
-/// As the source will have it.
+/// A retired key leaves the source for good, without the trace that a deleted row leaves. A
+/// read must give the same answer before that block is stored.
 static held_row unless_retired(const held_row& held) {
   return held.is_retired ? held_row() : held;
 }
@@ -125,6 +126,8 @@ private:
 
 } // namespace
 
+/// Merges two sorted sequences. The source drives the loop, and before each of its keys we
+/// visit those of the overlay that come first. If both have a key, the overlay wins.
 void overlay::rows(std::string_view table, const key_range& range, const table_source& below,
                    const table_source::row_visitor& visit) const {
   if (!range.to.empty() && order_of(range.to, range.from) <= 0) return;
@@ -150,6 +153,7 @@ void overlay::rows(std::string_view table, const key_range& range, const table_s
     more = visit_here();
 }
 
+/// The same merge as in `rows`.
 void overlay::entries(std::string_view table, std::uint8_t slot, const key_range& range,
                       const table_source& below, const table_source::entry_visitor& visit,
                       const skip_visitor& skipped) {
@@ -198,6 +202,8 @@ static entry_place place_of(const index_change& x) {
   return {to_bytes(ordered_part(x.index_key)), to_bytes(x.row_key)};
 }
 
+/// The first read of an index builds it from the changes of all blocks in the overlay. From
+/// then on `change_entries` and `forget_state` keep it up to date.
 overlay::index_entries& overlay::index_of(std::string_view table, std::uint8_t slot) {
   const auto [at, fresh] = table_of(table).indexes.try_emplace(slot);
   auto& entries = at->second;

@@ -2,6 +2,21 @@
 // which can be rolled back, and those of executed blocks that are not stored yet. Ordered maps,
 // since keys chosen by an attacker could slow down hash maps. Owned by the executor's actor;
 // one thread.
+//
+// The executor does not wait for the disk. Say block 10 changes a row, and block 11 reads it
+// while the ledger still writes block 10. From the ledger alone, this node would get the old
+// row, and a node with a faster disk the new one. So all reads go through the overlay, which
+// has the newer row until `stored` says that the ledger has it.
+//
+// A block is current from `begin_block` to `end_block`, and only then can it be written and
+// rewound. After that it waits for `stored`, which drops the oldest blocks first.
+//
+// Invariants:
+// - Neither the result of a read nor its gas depends on how many blocks are stored. So a
+//   deleted row is visited here as in the source, which keeps its key. A removed index entry
+//   leaves nothing in the source, so it costs gas only in the block that removes it.
+// - The journal has one entry for each change of the current block, in the same order.
+// - A row stays here until the last block that has changed it is stored.
 #pragma once
 
 #include "contracts/model/by_name.hpp"
@@ -59,8 +74,10 @@ public:
             const table_source::row_visitor& visit) const;
   /// Called with the number of skipped entries; false stops.
   using skip_visitor = std::function<bool(std::size_t count)>;
-  /// Visits live entries in order. `skipped` hears of entries that this block removed, so that
-  /// every node charges the same gas, regardless of what is already stored.
+  /// Visits live entries in order. `skipped` is called for the entries that the current block
+  /// has removed, so that the caller can charge for them. Those that earlier blocks have
+  /// removed are skipped for free, because a node that has stored these blocks does not see
+  /// them.
   void entries(std::string_view table, std::uint8_t slot, const key_range& range,
                const table_source& below, const table_source::entry_visitor& visit,
                const skip_visitor& skipped);
@@ -73,9 +90,12 @@ public:
   void attribute_write(migration_facts facts);
   /// The last write, which has removed a row, also takes its key out of the table.
   void retire_write(retirement kind);
-  /// The last write has stored the row that the change with this index has removed.
+  /// The last write has stored a row that the change with the index `departure` has removed:
+  /// under a new key, or anonymised. Makes the two changes name each other, and keeps the
+  /// identity of the row.
   void link_write(std::uint32_t departure);
-  /// The last write has stored the row with this identity again.
+  /// Gives the row of the last write an earlier identity (change::created), so that it counts
+  /// as the same row and not as a new one.
   void continue_row(change_place created);
   /// A change of the current block.
   const change& change_at(std::uint32_t index) const { return changes_.changes.at(index); }
@@ -100,7 +120,8 @@ private:
     bool is_live = false;
     short_bytes index_key;
   };
-  /// The states that blocks in this overlay have given each entry, the newest last.
+  /// The states that blocks in this overlay have given each entry, the newest last. Reads use
+  /// the newest. `rewind` takes states from the end, and `stored` from the front.
   using index_entries = std::map<entry_place, std::list<entry_state>>;
   struct table_rows {
     rows_by_key rows;
@@ -167,7 +188,7 @@ private:
   struct {
     std::size_t changes = 0, indexes = 0;
   } usual_;                            ///< in the previous block
-  std::vector<journal_entry> journal_; ///< one for each change in made_
+  std::vector<journal_entry> journal_; ///< one for each change in `changes_`
   std::size_t change_bytes_ = 0;
 };
 

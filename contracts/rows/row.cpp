@@ -222,7 +222,8 @@ bool is_ciphertext_size(const field& x, std::size_t size_bytes) {
          && size_bytes <= ciphertext_overhead_bytes + max_content_bytes(x) + padding_bytes;
 }
 
-/// All nodes must get the same result without keys, so only the length can be checked.
+/// Only the length of a ciphertext can be checked. Most nodes have no key for it, and all must
+/// get the same result.
 static result<void, refusal> check_ciphertext(const field& x, const given_value& input) {
   const auto* raw = input.as<bytes_view>();
   if (raw != nullptr && is_ciphertext_size(x, raw->size())) return {};
@@ -356,6 +357,8 @@ constexpr std::size_t encoded_decimal_bytes = 1 + 8 + 1;
 
 } // namespace
 
+/// A given_value only refers to its content. This keeps a default or a canonical text alive
+/// until the row is written.
 const given_value* row_merge::keep(value content) {
   auto& [kept, view] = made_.emplace_front(std::move(content), given_value());
   return &(view = kept);
@@ -383,6 +386,7 @@ result<void, refusal> row_merge::take_given(const field& declared, forms& form) 
   return (declared.is_encrypted ? check_ciphertext : check_fit)(declared, *form.given);
 }
 
+/// Adds the field to the size of the new row, and notes whether its length has changed.
 void row_merge::count(const field& declared, const forms& form) {
   std::size_t size = 0;
   if (form.origin == source::kept)
@@ -397,7 +401,8 @@ void row_merge::count(const field& declared, const forms& form) {
   size_ += 4 + declared.name.size() + size;
 }
 
-/// Takes one pass, since declared, given and stored fields are all sorted by name.
+/// Fills `forms_` with the old and the given value of each declared field. That takes one pass,
+/// since declared, given and stored fields are all sorted by name.
 result<void, refusal> row_merge::gather(given_row input,
                                         const std::optional<shared_bytes>& before) {
   auto next = input.begin();
@@ -453,6 +458,7 @@ void row_merge::write_whole(std::uint8_t* to) {
   TALLYMESH_INVARIANT(out.at() == to + size_);
 }
 
+/// Only if each value has the same length as before, and therefore the same offset.
 void row_merge::write_over(bytes_view before, std::uint8_t* to) {
   std::copy(before.begin(), before.end(), to);
   for (std::size_t i = 0; i < forms_.size(); ++i) {
@@ -490,7 +496,8 @@ result<shared_bytes, refusal> merge(const table& x, const value_map& given,
 // --- keys
 
 static constexpr std::uint8_t absent_mark = 0, present_mark = 1;
-// Inside a text, the bytes 0 and 1 are escaped.
+// A text ends with the byte 0, so that it sorts before all longer texts that begin with it.
+// Inside a text, the bytes 0 and 1 are therefore escaped, in a way that keeps their order.
 static constexpr std::uint8_t terminator = 0, escape = 1, escaped_terminator = 1,
                               escaped_escape = 2;
 
@@ -538,7 +545,9 @@ static void put_ordered(key_in_making& out, bytes_view raw) {
   out.push_back(terminator);
 }
 
-/// While rows are converted to a new version, a field for numbers can have any text.
+/// Long decimals and floats are stored as texts, but must sort as numbers. While rows are
+/// converted to a new version, such a field can still have a text that is no number. That is
+/// encoded like any other text.
 static void put_text(key_in_making& out, const field& field, std::string_view text) {
   const auto number = field.has_canonical_text() ? ordered_number(field, text) : std::nullopt;
   number ? append(out, *number) : put_ordered(out, as_bytes(text));
@@ -672,8 +681,8 @@ bool is_wide_index(const table& x, std::span<const field_number> index) {
   return size > limits::max_ordered_index_key_bytes;
 }
 
-/// Entries with longer keys are ordered only by the first bytes. A range query would have to
-/// skip any number of them without charging gas.
+/// Refuses a row whose index key is too long. An index orders longer keys only by their first
+/// bytes. A range query would have to skip any number of such entries without charging gas.
 result<void, refusal> row_merge::check_width() const {
   for (const auto& index : table_.indexes) {
     std::size_t max_bytes = 0; // if every byte is escaped

@@ -61,6 +61,11 @@ result<value> value_from_text(const field& x, std::string_view text);
 using moved_entries = boost::container::small_vector<index_change, 4>;
 
 /// Merges given fields into a stored row, in encoded form, and computes the index changes.
+///
+/// Each store runs this, so it never decodes the row. A first pass checks the given fields,
+/// finds the origin of each value, and adds up the size. A second one writes the new row into
+/// one buffer. If all values keep their length, it copies the old row and overwrites the given
+/// ones.
 class row_merge {
 public:
   /// `x` must outlive this object.

@@ -11,7 +11,8 @@
 namespace tallymesh::contracts {
 
 /// A stored row, or what remains of a deleted one: the place of its last change, which links
-/// the history if the row is stored again.
+/// the history if the row is stored again. If the table has never had the key, or has retired
+/// it, there is no row and `last_change.height` is 0.
 struct held_row {
   std::optional<shared_bytes> row;
   change_place last_change;
@@ -47,8 +48,9 @@ struct entry_place {
   }
 };
 
-/// Calls may read different snapshots, since the overlay has everything newer. A visitor
-/// returns false to stop, and must not read from the source.
+/// The ledger can store a block between two calls, so they may read different snapshots. That
+/// is harmless, because the overlay still has the rows of that block, and hides those of the
+/// source. A visitor returns false to stop, and must not read from the source.
 class table_source {
 public:
   using row_visitor = std::function<bool(bytes_view key, const held_row& held)>;
@@ -56,8 +58,9 @@ public:
 
   virtual ~table_source() = default;
   virtual held_row row(std::string_view table, bytes_view key) const = 0;
-  /// In key order, including deleted rows, so that the gas does not depend on what is already
-  /// stored.
+  /// In key order, including deleted rows. A range pays gas for each deleted row in the
+  /// overlay. If the source left them out, the gas would depend on what this node has stored
+  /// already.
   virtual void rows(std::string_view table, const key_range& range,
                     const row_visitor& visit) const = 0;
   /// In the order of (index key, row key). The range applies to index keys.
