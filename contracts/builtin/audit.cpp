@@ -6,8 +6,8 @@
 
 namespace tallymesh::contracts::audit {
 
-/// An edited line can have any text as its account, and must not keep its file from being
-/// anchored.
+/// The party of an account in the audit log, or else the node. Somebody may have edited the
+/// log, so the account can be any text. That must not keep the file from being anchored.
 static std::string party_in_log(const mesh_facts& mesh, const std::string& account,
                                 const std::string& node) {
   const auto at = account.find('@');
@@ -25,7 +25,8 @@ static result<void, refusal> anchor(transaction& tx, std::string_view action,
   TALLYMESH_TRY(const auto last, tx.range(anchors_table, {node, file}, 1, true));
   const auto start =
       last.empty() ? 0 : number_in(last[0], "start") + number_in(last[0], "size_bytes");
-  // So a node can neither replace an anchor nor leave out some bytes.
+  // Each anchor must begin where the last one has ended. So a node can neither replace an
+  // anchor nor leave out some bytes.
   if (number_in(arguments, "start") != start) return refuse(outcome::wrong_state, "start");
   value_map row;
   for (const auto& field : arguments)

@@ -57,8 +57,9 @@ namespace {
 /// What the author of an action is to the party of a copy.
 enum class standing { stranger, voter_for_absent_party, administrator };
 
-/// Erasures wait for the copies of hosted parties, so those who attest must be able to end
-/// that: the host, and any voter if the party cannot act.
+/// Who may manage the copies of a party. An erasure waits for the copies of a hosted party,
+/// too, so the nodes that attest must be able to end that wait. So the host's administrators
+/// count as those of the party. If the party cannot act, those of any voter may end its copies.
 standing standing_of(const transaction& tx, std::string_view party) {
   const auto& mesh = tx.rules().mesh();
   const auto& author = tx.facts().author;
@@ -171,7 +172,8 @@ result<void, refusal> start_copy(transaction& tx, const value_map& arguments) {
   return tx.put(copies_table, row);
 }
 
-/// An operation is known by its place, since another one can have the same id.
+/// Stores what the copy has done about each order. The row names the operation by its height
+/// and position, since another operation can have the same id.
 result<void, refusal> confirm(transaction& tx, const value_map& arguments) {
   TALLYMESH_TRY(const auto row, own_copy(tx, arguments));
   if (find(row, "instance") == nullptr) return refuse(outcome::wrong_state, "copies");

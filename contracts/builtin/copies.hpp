@@ -1,6 +1,11 @@
 // The register of copies in the contract `erasure`. A copy is one file of `tally sync` with its
 // database, files or topics. An administrator registers it for some contracts, and ends it. Its
 // own account says which of their tables it has, and confirms their erasures. Pure; one thread.
+//
+// Erasing a row at all nodes does not remove it from a user's database. Without the register,
+// an erasure would count as complete while a copy that is offline still has the values. So a
+// node attests an order only after the copies for which it answers have confirmed it. A copy
+// that has ended is no longer awaited, but certificates name it as an exception.
 #pragma once
 
 #include "contracts/builtin/erasure_places.hpp"

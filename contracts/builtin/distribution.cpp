@@ -250,7 +250,8 @@ static result<void, refusal> confirm(transaction& tx, const value_map& arguments
     const auto& party = text_in(*each.as<value_map>(), "party");
     const auto last = number_in(*each.as<value_map>(), "last");
     TALLYMESH_CHECK(tx.charge_party_searches(1));
-    // It can have moved meanwhile, which must not delay the others.
+    // The party can have moved to another host meanwhile. A refusal would also delay the
+    // confirmations of the other parties.
     const auto home = mesh.index_of(party);
     if (!home || mesh.parties[mesh.host_of(*home)].name != author.party) continue;
     TALLYMESH_TRY(const auto inbox, tx.get(inboxes_table, {party}));
@@ -314,6 +315,7 @@ bool may_take(const table* table, const value_map& delivery, const actor& actor)
          || may_read(*table, actor, owners_in(*table, *find(delivery, "row_key")->as<bytes>()));
 }
 
+/// A compare-and-swap: it sets the position of the stream only if that is still `from`.
 static result<void, refusal> move_position(transaction& tx, const value_map& arguments) {
   constexpr std::string_view table = "distribution.positions";
   const auto& facts = tx.facts();

@@ -1,6 +1,14 @@
 // The built-in contract `distribution`: sends rows to parties or accounts, and tracks whether
 // they arrived. distribution.lua declares its tables, CONTRACTS.md explains them. Pure; one
 // thread.
+//
+// Each party has an inbox, whose deliveries are numbered in ascending order. A delivery has the
+// key of a row, but none of its other values. It is stored as `open` until an account takes it
+// (`handed_over`), or a later delivery of the same row replaces it (`superseded`). Both are
+// final.
+//
+// The party's node confirms with one number that it has all deliveries up to there. So the
+// states "pending" and "applied" are not stored, but computed by `state_of`.
 #pragma once
 
 #include "contracts/execution/transaction.hpp"
@@ -38,8 +46,9 @@ result<void, refusal> distribute_by_operation(transaction& tx,
                                               const contracts::contract& contract,
                                               const value_map& arguments);
 
-/// After a recovery, subscribers may know numbers that the chain has lost. So each inbox
-/// continues at its time in microseconds, which no earlier recovery can have reached.
+/// A recovery can lose blocks whose deliveries subscribers have seen. If their numbers were
+/// used again, a subscriber would skip the new deliveries. So each inbox continues at the time
+/// of the recovery in microseconds, which no earlier number can have reached.
 result<void, refusal> skip_numbers(transaction& tx, std::int64_t recovered_ms);
 
 /// Neither handed over nor superseded.

@@ -54,7 +54,9 @@ result<void, refusal> publish(transaction& tx, const mesh_facts::party& self,
                           {"since_ms", is_same_hour ? number_in(row, "since_ms") : now_ms}}));
 }
 
-/// A wrap cannot be checked here. Its reader checks it against the id.
+/// Stores a data key, wrapped for each of its readers. Only a reader can open its wrap, so the
+/// content cannot be checked here; the reader checks it against the id. The first wrap of a
+/// sender stays, so that it cannot take a key back.
 result<void, refusal> share(transaction& tx, const mesh_facts::party& self,
                             const value_map& arguments) {
   const auto& mesh = tx.rules().mesh();

@@ -34,8 +34,9 @@ static result<std::int64_t, refusal> next_number(transaction& tx) {
   return earlier.empty() ? 0 : number_in(earlier.front(), "number") + 1;
 }
 
-/// Others decide how much is attached to a row, and how often keys have changed. So this must
-/// not use up the gas of the operation. All its erasures share the budget.
+/// Other parties decide how much is attached to a row, and how often its key has changed. If
+/// the operation paid for that, they could make a row too expensive to erase. So this work has
+/// a separate budget, which all erasures of the operation share.
 static transaction::separate_gas gas_for_work_of_others(transaction& tx) {
   return {tx, tx.gas_of_activation() - std::min(tx.gas_of_activation(), tx.gas_used())};
 }
@@ -135,14 +136,18 @@ private:
     return cleared ? tx_.end_anonymising(table_, std::move(*cleared)) : result<void, refusal>();
   }
 
-  /// The part of a row that an erasure under its last key has left out, or would leave out.
-  /// The order for the deleted rows of the key still spares it, or a copy that lags would take
-  /// that order for the end of the row.
+  /// The named key is free because its last row has moved away. This erases the history of that
+  /// row under the keys that the author may reach. It is for the part that an erasure under the
+  /// row's last key has left out, or would leave out, because it has another owner.
+  ///
+  /// The order for the deleted rows of the key still spares this row. Otherwise a copy that
+  /// lags would take that order for the end of the row.
   result<void, refusal> erase_departed_row(change_place identity) const {
     TALLYMESH_TRY(auto all_keys, row_keys::keys_of(tx_, identity));
     const auto has_last_key = std::ranges::any_of(all_keys, &row_keys::entry::is_last);
     TALLYMESH_TRY(auto keys, divide(std::move(all_keys)));
-    // The row would live on, although its erasure seems to be done.
+    // If the author may erase under the last key, it must name that one. Otherwise the row
+    // would live on, although its erasure seems to be done.
     if (!has_last_key || std::ranges::any_of(keys.reached, &row_keys::entry::is_last))
       return refuse(outcome::wrong_state, "the row has a new key; see its history");
     if (!asked_.fields.empty())
@@ -154,6 +159,8 @@ private:
                       {.before = tx_.next_place(), .omitted = std::move(keys.omitted)});
   }
 
+  /// Separates the keys under which the author may erase from the others, which are only
+  /// counted, by owner. Keys that are erased already are dropped.
   result<divided_keys, refusal> divide(std::vector<row_keys::entry> all_keys) const {
     constexpr std::size_t max_named_owners = 16;
     divided_keys keys;
@@ -176,7 +183,8 @@ private:
     return keys;
   }
 
-  /// Returns all fields that the row has lost then.
+  /// Adds the fields to those that the row must never get again (erased_rows.hpp). Returns all
+  /// fields that the row has lost then.
   result<std::vector<std::string>, refusal> extend_guard(const held_row& held) const {
     std::vector<std::string> fields;
     std::ranges::set_union(tx_.anonymised_fields_of(table_, held), asked_.fields,
@@ -187,7 +195,7 @@ private:
     return fields;
   }
 
-  /// The last key of these rows has its order already.
+  /// Writes an order for each earlier key of these rows. Their last key has its order already.
   result<void, refusal> order_keys(const std::vector<row_keys::entry>& keys,
                                    erasure_reach reach) const {
     reach.is_earlier_key = true;
@@ -295,7 +303,7 @@ result<void, refusal> erase(transaction& tx, const table& table, const value_lis
   return erase_or_rewind(tx, {table, key, reason, is_same_owner});
 }
 
-/// Ascending.
+/// The personal fields that the argument `fields` names, ascending; all of them if it is empty.
 static result<std::vector<std::string>, refusal> fields_named(const table& table,
                                                               const value& given) {
   const auto* names = given.as<value_list>();
@@ -348,7 +356,9 @@ result<void, refusal> perform(transaction& tx, const contracts::contract& contra
   return erase_or_rewind(tx, asked);
 }
 
-/// A guard names its fields as they were called at the time of the order.
+/// The guard of an anonymised row names its fields as they were called at the time of the
+/// order. If a version dropped such a field from `personal`, or forgot its old name, the guard
+/// would no longer apply, and the erased value could be stored again.
 static result<void> check_stays_personal(const table& before, const table& after) {
   for (const auto number : before.personal) {
     const auto& name = before.fields[number].name;

@@ -2,6 +2,13 @@
 // history, batches and indexes. Digests remain. Nodes erase
 // (actors/maintenance/stores/erasing.cpp) and then confirm by the action `attest`. erasure.lua
 // declares the tables, OPERATIONS.md explains them. Pure; one thread.
+//
+// Deleting a row is not enough, because its values stay in old blocks and in the operations
+// that stored them. This contract removes nothing from there. It deletes the row and writes an
+// order, and each node then erases its own disk in the background.
+//
+// An order is `ordered` until all voters and observers have attested it, and then `done`, which
+// is final. The order does not have the row's values, but its key stays on the chain.
 #pragma once
 
 #include "contracts/execution/builtins.hpp"

@@ -20,7 +20,7 @@ enum class place_kind : std::uint8_t {
   spared_rows,
   other_owner,
 };
-/// From the best to the worst.
+/// Of several states of one place, `waiting` is the worst and `erased` the best.
 enum class place_state : std::uint8_t { erased, excepted, waiting };
 enum class verdict : std::uint8_t { complete, complete_except, waiting };
 

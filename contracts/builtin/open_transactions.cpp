@@ -10,8 +10,9 @@ namespace tallymesh::contracts::open_transactions {
 
 static constexpr std::string_view ends_table = "distribution.transaction_ends",
                                   deadlines_table = "distribution.transaction_deadlines";
-/// A deleted row leaves its key behind, and a search pays for it. So the rows of an account use
-/// the same few keys again, whatever their ids are.
+/// A deleted row leaves its key behind, and a search pays for it. With the id in the key, each
+/// transaction would make the next search more expensive. So the rows of an account use the
+/// same few numbered slots again.
 static constexpr std::size_t max_slots = 16;
 static constexpr std::int64_t default_seconds = 600;
 
@@ -40,6 +41,7 @@ static result<bool, refusal> has_just_ended(transaction& tx, const value& party,
          && has_id(stored_row(*last.row), id);
 }
 
+/// Adds the contracts of the steps to a list of names. "*" stands for a list that is too long.
 static std::string with_contracts_of(const std::vector<operation_step>& steps,
                                      std::string listed) {
   constexpr std::size_t max_bytes = 1024; // distribution.lua

@@ -2,6 +2,11 @@
 // such a transaction, and all that builds on them, until it ends. A writer that has failed, or
 // a malicious one, must not hold them up for ever, so the chain ends it in the writer's place.
 // The tables and actions are those of `distribution`. Pure; one thread.
+//
+// A transaction has a row from its first part until its author, or an administrator, ends it.
+// The row is `open` while a deadline runs, and `expired` after it. A further part opens it
+// again with a new deadline. Each end, also by expiry, is a change of the table
+// `transaction_ends`, which the receivers see in order with the parts.
 #pragma once
 
 #include "contracts/execution/transaction.hpp"

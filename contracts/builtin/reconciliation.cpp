@@ -77,7 +77,8 @@ result<value_map, refusal> held_by(transaction& tx, const value_map& arguments) 
   return *stored;
 }
 
-/// The erasure of the row reaches the values, even if the table has never had it.
+/// Stores the opener's own values of a row. They can be personal data, so they are stored under
+/// the key of that row, where its erasure finds them, even if the table has never had the row.
 result<void, refusal> attach(transaction& tx, const value_map& discrepancy,
                              const value_map& arguments) {
   const auto& author = tx.facts().author;
@@ -116,7 +117,8 @@ result<void, refusal> attach(transaction& tx, const value_map& discrepancy,
                                              {"values", text_in(arguments, "values")}}));
 }
 
-/// Older lines remain in the history of the row.
+/// Appends a line for each operation. If the text gets too long, the oldest lines go; they
+/// remain in the history of the row.
 result<void, refusal> add_corrections(value_map& row, bytes_view ids, const actor& actor) {
   constexpr std::size_t id_bytes = 16, max_bytes = 20'000;
   if (ids.size() % id_bytes != 0) return refuse(outcome::out_of_range, "operations");
@@ -128,7 +130,9 @@ result<void, refusal> add_corrections(value_map& row, bytes_view ids, const acto
   return {};
 }
 
-/// After each answer or correction of the asked party, the opener must agree again.
+/// Applies the action to the state of the discrepancy. `agreed` says which of the two parties
+/// would close it. After each answer or correction of the asked party, the opener must agree
+/// again.
 result<void, refusal> advance(value_map& row, std::string_view action,
                               const value_map& arguments, const actor& actor) {
   const bool is_asked = text_in(row, "to") == actor.party;

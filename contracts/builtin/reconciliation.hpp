@@ -2,6 +2,11 @@
 // chain, and certificates of consistency, which the nodes sign
 // (actors/maintenance/attestations/certifying.cpp). reconciliation.lua declares it. Pure; one
 // thread.
+//
+// A discrepancy is between the party that opens it and the one that it asks. It is `open`, then
+// `answered`, and `corrected` once a party has linked operations that correct it. It ends as
+// `closed` when both have agreed, or as `withdrawn` by the opener. The asked party alone cannot
+// close it, or it could declare its own mistake resolved.
 #pragma once
 
 #include "contracts/execution/builtins.hpp"

@@ -36,7 +36,9 @@ result<void, refusal> set_display_name(transaction& tx, const value_map& argumen
 /// Makes `admin` an administrator with the party's key. All other keys become void, because the
 /// host can have chosen them.
 result<void, refusal> appoint_admin(transaction& tx, mesh_facts::party& party);
-/// Before a party leaves its host, which could otherwise return as a guest that it has planted.
+/// Ends the admission of all accounts as guests of other nodes. Call it before a party leaves
+/// its host. The host could have admitted an account at another node, with a key that
+/// it knows, and would go on acting for the party.
 result<void, refusal> dismiss_all(transaction& tx, mesh_facts::party& party);
 
 /// The access tokens that nodes have replaced. A restored node gets them back with the chain.

@@ -33,7 +33,9 @@ result<void, refusal> begin(transaction& tx) {
   const auto forgotten_ms = facts.time_ms - id_days * day_ms;
   TALLYMESH_TRY(const auto earlier, begun_since(tx, forgotten_ms));
   const auto height = static_cast<std::int64_t>(facts.height);
-  for (const auto& each : earlier) { // S39.1
+  // S39.1: all voters ask for the weekly checkpoint, so only the first request begins it. The
+  // administrators of each voter can order one more in a week.
+  for (const auto& each : earlier) {
     if (number_in(each, "time_ms") <= facts.time_ms - interval_ms) break;
     if (!is_ordered || number_in(each, "height") == height) return {};
     if (text_in(each, "ordered_by") == facts.author.party)
@@ -42,7 +44,8 @@ result<void, refusal> begin(transaction& tx) {
   TALLYMESH_TRY(const auto changes, tx.range(changes_table, {}, SIZE_MAX));
   if (std::ranges::any_of(changes, is_taking_steps))
     return refuse(outcome::wrong_state, "changes");
-  if (!earlier.empty() && number_in(earlier.back(), "time_ms") <= forgotten_ms) // S42.1
+  // S42.1: ids are forgotten up to the newest checkpoint that is at least `id_days` old.
+  if (!earlier.empty() && number_in(earlier.back(), "time_ms") <= forgotten_ms)
     TALLYMESH_CHECK(
         tx.put(horizon_table,
                make_row({{"name", "ids"}, {"height", number_in(earlier.back(), "height")}})));
@@ -69,7 +72,7 @@ result<void, refusal> confirm(transaction& tx, const value_map& arguments) {
   const auto equal = std::ranges::count_if(votes, [&](const value_map& vote) {
     return *find(vote, "digest") == state && is_voter(mesh, text_in(vote, "node"));
   });
-  if (static_cast<std::size_t>(equal) < mesh.quorum()) return {}; // S39.4
+  if (static_cast<std::size_t>(equal) < mesh.quorum()) return {}; // S39.4: not certified yet
   return tx.put(checkpoints_table, make_row({{"height", height}, {"digest", state}}));
 }
 

@@ -1,5 +1,10 @@
 // The actions of the built-in contract `mesh` that begin and certify checkpoints (S39), and so
 // move the horizon of ids (S42.1). lifecycle.lua declares them. Any thread.
+//
+// A checkpoint is begun by one operation, whose block it then names. Each voter computes the
+// digest of the state after that block, and confirms it. When a quorum has confirmed the same
+// digest, the row gets it and never changes again. A new node takes that state instead of
+// executing all blocks, so it could not notice a false one from a single node.
 #pragma once
 
 #include "contracts/execution/transaction.hpp"

@@ -39,7 +39,8 @@ value or_null(const value_map& row, std::string_view field) {
 
 // --- rules
 
-/// The threshold of a rule; 0 means a quorum.
+/// How many nodes a rule needs; 0 asks for a quorum. It is at least f+1, also if the mesh has
+/// grown since the rule was made, so that faulty nodes cannot decide alone.
 std::size_t threshold(const mesh_facts& mesh, std::int64_t asked) {
   const auto min_approvals = mesh.faulty() + 1;
   return asked == 0 ? mesh.quorum() : std::max(min_approvals, static_cast<std::size_t>(asked));
@@ -111,8 +112,10 @@ result<void, refusal> close(transaction& tx, const value_map& proposal, decision
                            {"proposal", text_in(proposal, "id")}}));
 }
 
-/// Proposals of different accounts for the same contract do not block each other. The first one
-/// that is accepted makes the others outdated.
+/// Enforces the limits on open proposals, and closes the expired ones of the author's quota on
+/// the way. Proposals of different accounts for the same contract do not block each other, so
+/// that nobody can block a freeze or a fix. The first one that is accepted makes the others
+/// outdated.
 result<void, refusal> refuse_if_too_many(transaction& tx, std::string_view kind,
                                          std::string_view contract) {
   const row_quota quota(tx.rules().mesh(), tx.facts().author);
@@ -277,7 +280,8 @@ result<bool, refusal> can_meet(transaction& tx, const value_map& rule, const mes
          && mesh.voters() >= threshold(mesh, number_in(rule, "verdicts"));
 }
 
-/// Now, and after the changes of nodes that are decided.
+/// Whether the rule can be met now, and also after the changes of nodes that are decided,
+/// whether or not the candidates start.
 result<bool, refusal> will_meet(transaction& tx, const value_map& rule) {
   const auto& now = tx.rules().mesh();
   TALLYMESH_CHECK(tx.charge(3 * copying_gas(now)));
@@ -313,7 +317,8 @@ result<void, refusal> propose_rules(transaction& tx, const value_map& arguments)
 
 // --- deciding
 
-/// Also one whose steps can still be cancelled.
+/// The proposal that the arguments name, if it still takes votes. One that is activating does,
+/// because votes can cancel its steps.
 result<value_map, refusal> open_proposal_of(transaction& tx, const value_map& arguments) {
   TALLYMESH_TRY(auto found, row_of(tx, "mesh.proposals", text_in(arguments, "proposal")));
   if (!found) return refuse(outcome::not_found, "proposal");
@@ -337,7 +342,8 @@ result<count, refusal> count_verdicts(transaction& tx, std::string_view proposal
 }
 
 /// Counts only accounts that may vote now, since rules and accounts may have changed.
-/// `creator`: if given, a yes must also ask to delete those of this node.
+/// `creator`: if given, an approval counts as a yes only if it also asks to delete the invalid
+/// rows that this party has created.
 result<count, refusal> count_votes(transaction& tx, std::string_view proposal,
                                    const approval_rules& rules, std::string_view creator = {}) {
   TALLYMESH_TRY(auto rows, tx.range("mesh.approvals", value_list{std::string(proposal)},
@@ -437,7 +443,7 @@ result<value, refusal> count_migrations(transaction& tx, const contracts::contra
   return count == 0 ? value() : value(count);
 }
 
-/// After its version has come into force.
+/// Records the version and closes its proposal. Call it after the version has come into force.
 result<void, refusal> accept_version(transaction& tx, const value_map& proposal) {
   const auto& now = *tx.rules().find_contract(text_in(proposal, "contract"));
   TALLYMESH_TRY(auto migrations, count_migrations(tx, now, proposal));
@@ -469,14 +475,21 @@ auto as_migration(transaction& tx, const value_map& proposal, const auto& work) 
   return work();
 }
 
-/// The change in steps of one proposal. The row of mesh.progress is its state between them.
+/// Drives the change in steps of one proposal through its tables and phases (change_steps.hpp).
+/// An object lives for one operation. Between the steps, the state is in the row of
+/// mesh.progress: phase, table, cursor and the number of the next step.
+///
+/// That row has two more phases than the tables know. `waiting` follows building if some rows
+/// do not fit, and `done` ends the change. The proposal is accepted at the switch to finishing,
+/// and refused at the switch to undoing.
 class stepwise_change {
 public:
   stepwise_change(transaction& tx, const value_map& proposal)
       : tx_(tx), proposal_(proposal), id_(text_in(proposal, "id")),
         contract_(text_in(proposal, "contract")) {}
 
-  /// The contract in force has got its change, or a new phase of it.
+  /// Records a new phase, and goes to its first table. Call it after the contract in force has
+  /// got its change, or a new phase of it.
   result<void, refusal> begin_phase() {
     TALLYMESH_CHECK(store_layout(tx_, entry(), id_));
     TALLYMESH_TRY(const auto progress, row_of(tx_, progress_table, id_));
@@ -506,7 +519,8 @@ public:
     return done.is_last ? continue_after(table, misfits > 0) : result<void, refusal>();
   }
 
-  /// While building. The old version stays, and the new index entries are removed.
+  /// Refuses the proposal during building or waiting. The old version stays, and further steps
+  /// remove the new index entries.
   result<void, refusal> abandon(decision why) {
     TALLYMESH_CHECK(close(tx_, proposal_, std::move(why)));
     TALLYMESH_TRY(const auto progress, row_of(tx_, progress_table, id_));
@@ -526,7 +540,7 @@ private:
   const contract_entry& entry() const { return *tx_.rules().find_entry(contract_); }
   const contract_change& change() const { return *entry().change; }
 
-  /// `version` declares the same as the one in force.
+  /// This cannot fail, because `version` declares the same as the one in force.
   void put_in_force(contract_entry version) {
     auto rules = tx_.rules().with(std::move(version));
     TALLYMESH_INVARIANT(rules.has_value());
@@ -546,6 +560,8 @@ private:
     return save(std::move(fields));
   }
 
+  /// Goes on to the next table after `table` (empty: to the first). After the last one, the
+  /// phase ends.
   result<void, refusal> continue_after(std::string_view table, bool has_misfits) {
     if (const auto* next = next_table_to_visit(entry().declared, table))
       return save({{"cursor", value()}, {"table", next->full_name}});
@@ -556,7 +572,8 @@ private:
     return save(make_row({{"phase", std::string(waiting_phase)}}));
   }
 
-  /// `table` and `cursor` stay where building has ended, for `abandon`.
+  /// A step of the phase `waiting`. `table` and `cursor` stay where building has ended, because
+  /// `abandon` needs to know which rows have new index entries.
   result<void, refusal> check_misfits(const value_map& progress) {
     TALLYMESH_TRY(auto left,
                   as_migration(tx_, proposal_, [&] { return recheck_misfits(tx_, progress); }));
@@ -567,6 +584,8 @@ private:
     return left.count == 0 ? switch_versions() : result<void, refusal>();
   }
 
+  /// Puts the new version in force. Its rows still have the old form, so each table that
+  /// converts gets a row_conversion, by which readers convert them until they are rewritten.
   result<void, refusal> switch_versions() {
     auto finishing = change();
     finishing.phase = change_phase::finishing;
@@ -596,7 +615,8 @@ private:
     return decide_waiting();
   }
 
-  /// Approved versions have waited for the end of this change.
+  /// A version that was approved during this change could not be installed, and may get no
+  /// further vote. So such proposals are decided now.
   result<void, refusal> decide_waiting() {
     std::size_t left = 4; // each emits an event; later ones are decided by their next vote
     TALLYMESH_TRY(const auto rules, rules_for(tx_, contract_));
@@ -622,7 +642,8 @@ private:
 
 result<void, refusal> install(transaction& tx, const value_map& proposal) {
   const auto& name = text_in(proposal, "contract");
-  if (const auto* now = tx.rules().find_entry(name); now && now->change) return {}; // it waits
+  if (const auto* now = tx.rules().find_entry(name); now && now->change)
+    return {}; // see decide_waiting
   TALLYMESH_TRY(const auto kept,
                 tx.get("mesh.sources", value_list{or_null(proposal, "digest")}));
   TALLYMESH_INVARIANT(kept.has_value()); // stored with the proposal and never removed
@@ -732,8 +753,9 @@ result<void, refusal> verdict(transaction& tx, const value_map& arguments) {
   return is_open(*proposal) ? decide(tx, *proposal) : result<void, refusal>();
 }
 
-/// After each vote. Deleting the rows of a node takes as many votes as the version itself. Only
-/// a change that waits accepts them, so that the voters have seen the rows.
+/// Called after each vote. Notes the party whose invalid rows the steps shall delete. That
+/// takes as many votes as the version itself. Only a change that waits accepts such votes, so
+/// that the voters have seen the rows.
 result<void, refusal> decide_on_misfits(transaction& tx, const std::string& proposal,
                                         const approval_rules& rules,
                                         const std::string& asked_for) {
@@ -803,6 +825,7 @@ result<void, refusal> advance(transaction& tx, const value_map& arguments) {
   std::set<std::string_view> ready;
   std::ranges::copy_if(names, std::inserter(ready, ready.end()),
                        [&](std::string_view each) { return is_voter(mesh, each); });
+  // `gate` is the next gate, and `ready` has the voters that have stored the one before it.
   const bool joins = asked > gate - gate_steps && ready.size() < mesh.quorum()
                      && ready.insert(author.party).second;
   const bool runs = number_in(*progress, "height") != signed_height(tx)

@@ -1,5 +1,20 @@
 // The built-in contract `mesh`: how contracts are proposed, verified, voted on and activated.
 // lifecycle.lua declares its tables, CONTRACTS.md explains the process. Pure; one thread.
+//
+// The states of a proposal, and what ends each:
+// - verifying: enough voters have tried the source, and sent a good verdict. Only a new version
+//   or a rollback begins here.
+// - voting: enough voters have approved. Votes can come earlier, and count then.
+// - activating: only for a change in steps. The new version comes into force, or the voters
+//   cancel the change.
+// - accepted, refused and withdrawn are final.
+//
+// Votes count only for the situation in which they were cast. Say the voters are approving
+// version 2 when version 3 is accepted first. If the last vote still activated version 2, it
+// would replace code that its voters have never seen. So a proposal records what it would
+// replace, and is refused as outdated if that has changed.
+//
+// A contract has at most one change in steps. Another approved version waits in `voting`.
 #pragma once
 
 #include "contracts/execution/activation.hpp"

@@ -42,6 +42,8 @@ result<void, refusal> set_field(transaction& tx, const std::string& node, const 
   return tx.put(members_table, row);
 }
 
+/// Seals the next voter set if one is due and has enough offers. Decisions and offers can both
+/// complete it, so both call this.
 result<void, refusal> seal(transaction& tx) {
   const auto& now = tx.rules().mesh();
   if (!is_newest_epoch(tx) || !now.needs_epoch()) return {}; // S21.5
@@ -73,7 +75,9 @@ result<member*, refusal> subject_of(mesh_facts& mesh, const value_map& arguments
   return &mesh.parties[*number];
 }
 
-/// S20.4.
+/// S20.4: refuses a change after which an approval rule could no longer be met. Its contract,
+/// and the rule itself, could never be changed again. `tx` has the change already. We cannot
+/// know whether the candidates will start, so both cases are checked.
 result<void, refusal> check_rules(transaction& tx, const mesh_facts& before) {
   for (const bool all_start : {false, true}) {
     TALLYMESH_CHECK(tx.charge(2 * copying_gas(before)));
@@ -88,8 +92,10 @@ result<void, refusal> check_rules(transaction& tx, const mesh_facts& before) {
 /// The gas for the long checks of a vote that does not decide.
 constexpr std::uint64_t dry_run_gas = default_operation_gas / 2;
 
-/// S20.4. Years of periods need more than the gas of an operation. Only a quorum can cause so
-/// much work; earlier votes stop checking at `dry_run_gas`.
+/// S20.4: refuses if a party that leaves has not settled, or if nobody could change the rules
+/// of `settlement` afterwards. Checking years of periods needs more than the gas of an
+/// operation. Only a quorum may cause so much work. So an earlier vote stops checking at
+/// `dry_run_gas`, and passes then.
 result<void, refusal> check_money(transaction& tx, std::span<const std::string> leaving,
                                   const mesh_facts& after) {
   TALLYMESH_CHECK(tx.allow_long_work());
@@ -102,14 +108,16 @@ result<void, refusal> check_money(transaction& tx, std::span<const std::string> 
 
 // --- decisions. Each gets a copy of the facts.
 
-/// The node may offer again at once.
+/// Drops the offer of the node, and its hourly limit (S21.4), so that it may offer again at
+/// once.
 result<void, refusal> clear_offer(transaction& tx, member& node) {
   if (!node.offered) return {};
   node.offered.reset();
   return set_field(tx, node.name, "asked_ms", {});
 }
 
-/// After a change was taken back: if no other is due, the offers must not cause an epoch.
+/// The voters offer keys for a change, and any offer makes an epoch due. So when a change is
+/// taken back, its offers must go, too, unless another change still needs them.
 result<void, refusal> clear_needless_offers(transaction& tx, mesh_facts& mesh) {
   if (mesh.next_vm || count(mesh, node_role::leaving) > 0) return {};
   for (const auto& each : mesh.parties) {
@@ -219,7 +227,8 @@ result<void, refusal> set_parties(transaction& tx, mesh_facts mesh,
   return set_mesh(tx, std::move(mesh));
 }
 
-/// The result must not depend on whether this program carries the VM.
+/// Selects the VM of the next epoch. It does not ask whether this program carries that VM,
+/// because nodes with different releases must get the same result.
 result<void, refusal> upgrade_vm(transaction& tx, mesh_facts mesh, const value_map& arguments) {
   const vm_id wanted{text_in(arguments, "version"), raw_in<digest>(arguments, "prices")};
   if (wanted == mesh.next_vm.value_or(mesh.newest.vm)) return refused("same_vm");
@@ -232,7 +241,7 @@ result<void, refusal> upgrade_vm(transaction& tx, mesh_facts mesh, const value_m
   return set_mesh(tx, std::move(mesh));
 }
 
-/// S41.6
+/// S41.6: from now on, no node tries to fetch the blocks up to this height.
 result<void, refusal> give_up_history(transaction& tx, mesh_facts, const value_map& arguments) {
   const auto height = number_in(arguments, "height");
   if (std::cmp_greater_equal(height, tx.facts().height)) return refused("no_such_block");
@@ -260,7 +269,7 @@ struct vote_count {
   std::size_t votes = 0, needed = 0;
 };
 
-/// S20.1: the author's vote and the equal ones among `rows`.
+/// S20.1: counts the author's vote, and the equal ones among `rows` that are still valid.
 result<vote_count, refusal> count_votes(transaction& tx, const std::vector<value_map>& rows,
                                         const digest& arguments_digest) {
   const auto& mesh = tx.rules().mesh();
@@ -286,6 +295,9 @@ result<void, refusal> check_not_rekeyed(transaction& tx) {
   return {};
 }
 
+/// Applies the change if this vote decides it. Otherwise the change is only tried and rewound,
+/// and the vote is stored. Votes are kept by action and subject, so a later vote of a node
+/// replaces its earlier one.
 result<void, refusal> cast_vote(transaction& tx, const std::string& action, decision decide,
                                 value_map arguments) {
   const auto& mesh = tx.rules().mesh();

@@ -1,6 +1,16 @@
 // Adding, removing and rekeying nodes, and selecting the VM (S19 to S21): part of the
 // built-in contract `mesh`, whose file is lifecycle.lua. membership.md explains the actions,
 // and OPERATIONS.md their refusals. Pure; one thread.
+//
+// A change of the voters takes three stages:
+// 1. A quorum votes for it with equal arguments. The deciding vote changes the role of the
+//    node, for example to `candidate` or `leaving`.
+// 2. The nodes of the next voter set offer new vote keys with the action `ready`.
+// 3. When enough offers are there, the voter set is sealed. Consensus switches to it a few
+//    blocks later (S22). Until then, no offer is accepted and no other set is sealed.
+//
+// Without stage 2, four voters could admit two nodes that never start. The new set would need
+// five of six, and the chain would stop until a recovery.
 #pragma once
 
 #include "contracts/execution/members.hpp"

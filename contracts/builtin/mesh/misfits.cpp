@@ -53,7 +53,8 @@ result<value, refusal> creator_name(transaction& tx, const activation_refusal& m
   return value(tx.rules().mesh().parties.at(creator).name);
 }
 
-/// Returns by how much the number of misfits has changed.
+/// Removes the record if its row is resolved. Otherwise records the row that it duplicates now,
+/// if any. Returns by how much the number of records has changed.
 result<std::int64_t, refusal> recheck_misfit(transaction& tx, const value_map& recorded) {
   const auto& proposal = text_in(recorded, "proposal");
   TALLYMESH_TRY(const auto present, present_misfits(tx, recorded));
@@ -99,6 +100,8 @@ result<remaining_misfits, refusal> recheck_misfits(transaction& tx, const value_
   remaining_misfits left{number_in(progress, "misfits"), from};
   TALLYMESH_TRY(const auto page, tx.stored_rows(misfits, from, 4 * max_step_misfits));
   const auto creator = tx.rules().mesh().index_of(text_in(progress, "deletes_misfits"));
+  // Removed records leave their keys behind, and a scan pays for these. So `first` moves past
+  // the resolved ones, and stops at the first that remains.
   bool is_resolved_so_far = true;
   for (const auto& [key, stored] : page) {
     if (!as_text(key).starts_with(as_text(prefix))) break;

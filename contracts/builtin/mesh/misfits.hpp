@@ -17,13 +17,14 @@ result<std::int64_t, refusal> record_misfits(transaction& tx, const std::string&
 
 struct remaining_misfits {
   std::int64_t count = 0;
-  bytes first;              ///< there is none before this key of mesh.misfits
+  bytes first;              ///< the key of `mesh.misfits` at which the next step begins
   bool has_changed = false; ///< false: the step would be useless
 };
-/// Checks the first misfits again, for about step_gas, and removes those that fit now or were
-/// deleted. If the voters have decided so, it deletes those of one node, with its rows that
-/// refer to them. `progress`: a row of mesh.progress in waiting_phase. Refusals: block_full;
-/// wrong_state if `tx` has the contracts of another height.
+/// Checks the first recorded rows again, for about step_gas, and removes the records of those
+/// that fit now or were deleted. If the voters have decided so, it deletes the invalid rows
+/// that one party has created, with its rows that refer to them. `progress`: a row of
+/// mesh.progress in waiting_phase. Refusals: block_full; wrong_state if `tx` has the contracts
+/// of another height.
 result<remaining_misfits, refusal> recheck_misfits(transaction& tx, const value_map& progress);
 
 } // namespace tallymesh::contracts::lifecycle

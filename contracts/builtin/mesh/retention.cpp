@@ -16,7 +16,12 @@ std::string day_of(std::int64_t time_ms) {
   return datetime_text(std::clamp(time_ms, min_datetime_ms, max_datetime_ms)).substr(0, 10);
 }
 
-/// Goes through a table in key order, and skips the rows that are too new.
+/// One step of a pass. The date need not be the first field of the key, as in (province, day,
+/// number). The fields before it are the prefix. At the first row of a prefix that is too new,
+/// all further ones are too new as well, so the step jumps to the next prefix.
+///
+/// Rows that retire one after the other within a prefix are marked as one range (`retirement`).
+/// A row that must stay ends the range.
 class retiring_step {
 public:
   retiring_step(transaction& tx, const table& old, const value_map& progress)
@@ -43,7 +48,7 @@ public:
         if (tx_.gas_used() >= end_gas) break;
       }
     }
-    // Afterwards, so that the changes of a range are neighbours.
+    // The rows of the books retire last, because the changes of a range must follow each other.
     for (auto& [owner, key] : settlement_rows_) {
       TALLYMESH_TRY(auto held, tx_.held(*owner, key));
       TALLYMESH_CHECK(
@@ -68,13 +73,15 @@ private:
     return day_of(number_in(stored_row(*stored.held.row), "distributed_ms")) < floor_;
   }
 
-  /// S42.4: some rows must stay.
+  /// S42.4: retires the row, unless it is an open delivery, its settlement is not final, or
+  /// another row refers to it.
   result<void, refusal> retire(transaction::keyed_row stored, const bytes& prefix) {
     const auto kind = !table_.retire            ? retirement::transient
                       : range_prefix_ == prefix ? retirement::continues_range
                                                 : retirement::begins_range;
     range_prefix_.reset();
-    // Ranges must not overlap, and an earlier one can follow a row that had to stay.
+    // Ranges must not overlap. A row below the previous floor had to stay in an earlier pass,
+    // and a range of that pass can begin right after it. So this row ends our range.
     const bool ends_range = is_below_floor(table_, stored.key, previous_floor_);
     if (!table_.retire && distribution::is_open(stored_row(*stored.held.row))) return {};
     TALLYMESH_TRY(const auto books, settlement::rows_to_retire(tx_, table_, stored.key));
@@ -99,7 +106,8 @@ private:
 std::string due_floor(const contract_set& rules, const table& table, std::int64_t time_ms) {
   if (!table.retire && table.full_name != deliveries_table) return {};
   const auto& owner = rules.owner_of(table);
-  // Building has no time limit, because it can wait for rows that do not fit.
+  // Nothing retires while a change is finishing or undoing. Building does not hold it up,
+  // because that phase can wait without a time limit for rows that do not fit.
   const bool is_rewritten = owner.change && owner.change->phase != change_phase::building;
   if (is_rewritten || rules.is_frozen(owner.declared.name)) return {};
   const auto days = table.retire ? table.retire->days : checkpoints::id_days;
@@ -123,7 +131,7 @@ result<void, refusal> step(transaction& tx, const value_map& arguments) {
       || (cursor == nullptr && due <= text_in(progress, "floor")))
     return refuse(outcome::wrong_state, "step");
   auto from = cursor == nullptr ? bytes() : *cursor->as<bytes>();
-  if (cursor == nullptr) { // S42.2
+  if (cursor == nullptr) { // S42.2: a new pass begins, and raises the floor
     if (stored) put(progress, "previous", text_in(*stored, "floor"));
     put(progress, "floor", due);
   }

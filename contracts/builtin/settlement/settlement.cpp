@@ -75,7 +75,8 @@ struct settled_row {
 
 } // namespace
 
-/// Otherwise anybody could lock other parties' rows by settling a cent.
+/// Settling locks a row. So only its own contract may do it, or an account that may store the
+/// row. Otherwise anybody could lock other parties' rows by settling a cent.
 static bool may_close(transaction& tx, const table& where, const value_list& key) {
   const auto caller = tx.facts().caller;
   if (caller.empty()) return may_store(where, tx.facts().author, owners_in(where, key));

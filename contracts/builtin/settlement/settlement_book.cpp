@@ -182,6 +182,7 @@ open_positions(transaction& tx, const std::string& period, const std::string& cu
 result<void, refusal> renew_payments(transaction& tx, const std::string& period,
                                      const std::string& currency) {
   TALLYMESH_TRY(auto open, open_positions(tx, period, currency));
+  // The exact search visits all subsets of the parties, and finding pairs takes quadratic time.
   if (const auto parties = std::min(open.size(), exact_netting_parties + 1); parties > 0)
     TALLYMESH_CHECK(tx.charge((2 * parties << std::min(parties, exact_netting_parties))
                               + open.size() * open.size()));

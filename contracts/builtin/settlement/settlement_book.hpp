@@ -27,13 +27,15 @@ result<currency, refusal> read_currency(transaction& tx, const std::string& name
 /// The amount must be positive and exact in the currency's decimals. Refusal: out_of_range.
 result<void, refusal> check_amount(const currency& in, money units);
 
-/// Changes to accounts in one currency, written together by `commit`.
+/// Changes to accounts in one currency, written together by `commit`. A correction first
+/// reverses the old entry and then makes the new one. Checked one by one, the first move could
+/// exceed a limit that both together keep.
 class postings {
 public:
   postings(transaction& tx, const currency& in) : tx_(tx), in_(in) {}
 
-  /// For what only reduces an old debt or hold: a party that was removed by force can take
-  /// part.
+  /// Lets a party take part that was removed by force. Only for payments and cancellations,
+  /// which resolve its old debts and claims.
   void allow_former_parties() { allows_former_ = true; }
   /// Moves `units` from one balance to another. Refusals: not_found (party), out_of_range.
   result<void, refusal> move(const std::string& from, const std::string& to, money units);
