@@ -1,5 +1,10 @@
 // The keys of a table for which party_in gives an account a right. With them a scan skips the
 // rows of others instead of reading them. Value type; any thread.
+//
+// Say the key is (buyer, seller, number), and a party may read the rows in which it is one of
+// the two. As buyer it has one range of keys. As seller it has one range within each buyer, and
+// the buyers are not known beforehand. So the scan asks for the next range with each key that
+// it finds, and jumps there.
 #pragma once
 
 #include "contracts/model/contract.hpp"

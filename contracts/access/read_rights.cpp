@@ -42,6 +42,8 @@ bool read_rights::depends_on_author(const table& declared) const {
 bool read_rights::may_read_as_node(const table& declared) const {
   if (!is_in_scope(declared)) return false;
   const auto account = reader.actor();
+  // With party_in, a party may see only some rows. Then it is enough that no other account
+  // of the party can see more: not as an author, not by its name, and not by a role.
   const auto has_most = [&](const std::vector<grantee>& list) {
     return covered(list, account) || std::ranges::all_of(list, [&](grantee each) {
              if (each.type == grantee::kind::author) return false;
@@ -117,7 +119,8 @@ bool read_rights::may_know_action(const operation& executed, const receipt& resu
 bool read_rights::may_read_arguments(const operation& executed, const receipt& result,
                                      bool sees_all_changes) const {
   if (result.author == reader.id()) return true;
-  // Only then the changes have all that the arguments have.
+  // Others may see the arguments only if the changes show the same: a plain store of one row
+  // that has succeeded, and whose changes the reader sees in full.
   return executed.action == "store" && map_view(executed.arguments).has("row")
          && !map_view(executed.arguments).has("expect")
          && !map_view(executed.arguments).has("add") && result.result == outcome::done
@@ -199,7 +202,8 @@ visible_rows::visible_rows(const read_rights& rights, const contracts::table& de
 visible_rows::visible_rows(const read_rights& rights, const contracts::table& declared,
                            block_height height)
     : visible_rows(rights, declared) {
-  // An activation checks all rows against the new version.
+  // An activation checks all rows against the new version. So from its height on, no row has a
+  // field that this version lacks.
   const auto activation =
       rights.origins.activation_of(declared.full_name.substr(0, declared.full_name.find('.')));
   has_present_fields_ = activation && height >= *activation;
@@ -227,7 +231,9 @@ const visible_rows::key_rights& visible_rows::rights_on(bytes_view key, const va
 }
 
 bool visible_rows::is_own(change_place created) {
-  if (table_.full_name == misfits_table) return false; // the last voter has only caused it
+  // Whoever has sent the last vote or the step has only caused such a row, which is about the
+  // data of others.
+  if (table_.full_name == misfits_table) return false;
   if (last_own_.first != created) last_own_ = {created, rights_.is_author(created, reader_)};
   return last_own_.second;
 }

@@ -1,6 +1,18 @@
 // Decides what an account may read: tables, rows and fields, and everything else from which
 // their values could be inferred. Every query and event of a node asks here. Objects belong to
 // one query and one thread.
+//
+// The rights of a table do not suffice, because values also show elsewhere. Say `salary` is
+// hidden from an account. It could still learn the value from the order of an index, from the
+// arguments of the store, or from the refusal of a dry run. Each such way has its question
+// here.
+//
+// Three rules hold throughout:
+// - Past rows are read with the present rights. A field that the present version lacks is not
+//   shown, because it may have been hidden.
+// - The right of an "author" belongs to a row and not to its key, since another account can
+//   store a new row under the same key.
+// - What the node cannot find out grants nothing.
 #pragma once
 
 #include "contracts/access/principal.hpp"
@@ -55,6 +67,8 @@ struct read_rights {
   /// Accounts that may only write also need to know the fields.
   bool may_see_declaration(const table& declared) const;
 
+  /// Whether the reader may filter by this field. The rows that match would reveal a hidden
+  /// value.
   bool may_select_by(const table& declared, field_number field,
                      const value_map& row = {}) const;
   bool may_use_index(const table& declared, const field_numbers& index,
@@ -72,7 +86,8 @@ struct read_rights {
   /// visible_rows::has_whole.
   bool may_read_arguments(const operation& executed, const receipt& result,
                           bool sees_all_changes) const;
-  /// Whether the reader may read all that decides the result of storing `row`. A dry run is not
+  /// Whether the reader may read all that decides the result of storing `row`: the row itself,
+  /// the rows that it could duplicate, and those that it refers to. A dry run leaves no trace
   /// on the chain, so its refusals must not reveal anything else.
   bool may_try(const table& declared, const value_map& row, bool row_exists) const;
 
@@ -81,8 +96,9 @@ struct read_rights {
   bool is_book_reader(const table& declared, const actor& account) const;
 };
 
-/// Removes what only its author may see of a receipt. It does not name its contract, so events
-/// and detail take the scope to read all contracts.
+/// Removes from a receipt what only its author may see: the result, and perhaps events and
+/// detail. A receipt does not name its contract, so these two need the scope to read all
+/// contracts.
 void withhold_from(const principal& reader, receipt& executed);
 
 /// An earlier row may have had the same key, and another author.

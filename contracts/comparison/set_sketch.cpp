@@ -23,8 +23,9 @@ class places {
 public:
   explicit places(const fingerprint& fingerprint) : state_(fingerprint.high) {}
   std::uint32_t now() const { return at_; }
-  /// The probability that the next place is after j is ((i + 1.5) / (j + 1.5))^2. No operation
-  /// here can be fused with another, so all machines compute the same.
+  /// Jumps to the next symbol with one random number, instead of drawing one for each symbol.
+  /// From symbol i, the probability that the next one is after j is ((i + 1.5) / (j + 1.5))^2.
+  /// No operation here can be fused with another, so all machines compute the same.
   void next() {
     state_ = mixed(state_ + 0x9e3779b97f4a7c15);
     const double drawn = (static_cast<double>(state_ >> 11) + 1) * 0x1p-53; // above 0, up to 1
@@ -96,6 +97,7 @@ void set_difference::add(const std::vector<coded_symbol>& ours,
     symbols_.back().add(negated(ours[i]));
     if (counts_.size() < max_counts) counts_.push_back(symbols_.back().count);
   }
+  // The new symbols still contain the members that were found earlier.
   for (const auto& [fingerprint, theirs_only] : found_)
     for (places at(fingerprint); at.now() < symbols_.size(); at.next())
       if (at.now() >= first)

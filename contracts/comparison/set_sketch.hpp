@@ -1,5 +1,11 @@
 // Finds out how two sets differ, without sending them: rateless set reconciliation (Yang et
 // al., SIGCOMM 2024, arXiv 2402.02668). README.md explains it. Pure; one thread.
+//
+// Each member is added to a few symbols of an endless sequence, which its fingerprint chooses.
+// Subtracting the symbols of two sets removes all common members. A symbol with one member left
+// is that member's fingerprint, and taking it out of its other symbols frees further ones.
+// Nobody needs to know beforehand how many members differ: if this gets stuck, more symbols
+// help, and the earlier ones stay useful.
 #pragma once
 
 #include <compare>
@@ -59,7 +65,8 @@ public:
 
   /// The next symbols of both sets, equally many.
   void add(const std::vector<coded_symbol>& ours, const std::vector<coded_symbol>& theirs);
-  /// False if more symbols are needed.
+  /// False if more symbols are needed. The first symbol contains all members, so it is empty
+  /// when all are found.
   bool is_complete() const { return !symbols_.empty() && symbols_[0] == coded_symbol(); }
   const std::vector<member>& found() const { return found_; }
   std::size_t symbols() const { return symbols_.size(); }

@@ -1,5 +1,10 @@
 // The keys and the format of encrypted values, as encryption.md describes them. All primitives
 // are libsodium's. Value types; any thread.
+//
+// Everybody can read the ciphertexts on the chain, and a faulty node can store copies of them.
+// If a ciphertext opened anywhere, a node could copy it to a row where a reader decrypts it on
+// that node's behalf. So the keys of each value derive from its data key, a random salt, and
+// its table, field and row.
 #pragma once
 
 #include "contracts/model/contract.hpp"

@@ -198,7 +198,8 @@ result<void> typed_json(const contracts::field& field, const json::value& input,
   return {};
 }
 
-/// An alias keeps its name, so that an operation stays the same when it is sent again.
+/// The field that a client may write under this name or alias. The caller keeps an alias in the
+/// operation, so that the operation stays the same when it is sent again after a rename.
 result<const contracts::field*> written_field(const contracts::table& table,
                                               std::string_view name) {
   if (const auto* field = table.find_field(name)) return field;
@@ -386,7 +387,9 @@ private:
     return {};
   }
 
-  /// Before the values are read, `row` is null.
+  /// With party_in, a right depends on values. So it is checked twice: with a null `row` before
+  /// the values are read, for whether the author has it for any row, and then with these
+  /// values.
   result<void> check_right(const std::vector<grantee>& list, std::string_view verb,
                            std::string_view name, const value_map* row) const {
     const auto account = rules_.author.actor();
@@ -413,7 +416,7 @@ private:
     return check_right(action.may, "call", action.name, &typed_);
   }
 
-  /// Every node stores them as they are.
+  /// Every node stores attached values in clear, so they must not include an encrypted field.
   result<void> check_attached_values() const {
     const std::string_view subject = *find(typed_, "subject")->as<std::string>();
     const auto dot = std::min(subject.find('.'), subject.size() - 1);
@@ -647,6 +650,9 @@ private:
     return {};
   }
 
+  /// Without `needs_all`, an invalid row does not refuse the set. It is replaced by a map with
+  /// the reason, and the engine lists it among the refused rows. But the whole set is refused
+  /// for a missing right, and if more than ten rows, and more than a tenth, are invalid.
   result<void> read_set_rows(const json::array& input, bool needs_all) {
     const auto* own_conditions = expect_ ? expect_->if_array() : nullptr;
     value_list rows(input.size()), conditions(input.size());
@@ -654,7 +660,8 @@ private:
       auto& row = rows[i].data.emplace<value_list>();
       auto condition =
           read_set_row(input[i], own_conditions ? &(*own_conditions)[i] : expect_, row);
-      // A refusal takes more space than a short row. A missing right must reach the audit log.
+      // The limit is there because a refusal takes more space than a short row. A missing right
+      // must fail the request, so that it reaches the audit log.
       if (!condition
           && (needs_all || ++invalid > std::max<std::size_t>(10, rows.size() / 10)
               || condition.error().code == errc::forbidden))
@@ -1015,6 +1022,8 @@ private:
     return {};
   }
 
+  /// The gateway encrypts the clear values of an unsigned operation afterwards. That would
+  /// break a signature, so a signed operation must have ciphertexts already.
   result<void> check_encrypted_values() {
     const auto& author = rules_.author;
     for (const auto& argument : encryption::find_arguments(
@@ -1146,7 +1155,9 @@ checked_operation operation_reader::read_json(std::string_view text) {
                                             + ": " + failure.message())};
   }
   const auto tree = parser.release();
-  // The parser drops repeated keys, so their quotes would be left over. Counting is faster.
+  // Boost.JSON silently drops a repeated key. Then the text has more quotes than the tree has
+  // strings. Counting is faster than searching, so we search only if the counts differ, which
+  // an escaped quote also causes.
   if (std::ranges::count(text, '"') != 2 * strings_in(tree))
     if (const auto key = repeated_key(text))
       return {make_error(errc::malformed, "the key " + in_quotes(*key) + " is given twice")};

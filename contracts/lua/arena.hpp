@@ -2,6 +2,11 @@
 // in every process. Lua hashes these bits, so tables have the same layout on every node. The
 // content can be saved and restored, so that no run of a contract affects the next. Owned by a
 // sandbox; one thread.
+//
+// With malloc, a table that has other tables as keys would be laid out differently in each
+// process. It could then grow at different times, and cost different gas. So the arena begins
+// at a multiple of 2^32, and hands out its pieces by fixed rules: from a free list for each
+// size class, or else from the end.
 #pragma once
 
 #include <array>

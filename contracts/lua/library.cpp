@@ -121,8 +121,9 @@ static int frozen_length(lua_State* lua) {
   return 1;
 }
 
-// A frozen table is empty, and its metatable has the content at index 1. Other tables have no
-// metatable, since contracts cannot call setmetatable.
+// Lua calls __newindex only for keys that a table lacks. So a frozen table is empty, and its
+// metatable has the content at index 1. Other tables have no metatable, since contracts cannot
+// call setmetatable.
 static constexpr int content_place = 1;
 
 bool is_frozen(lua_State* lua, int at) {
@@ -194,7 +195,9 @@ static int first_line(lua_State* lua, int at) {
 
 namespace {
 
-/// Visits everything that a value refers to. Uses a work list instead of recursion.
+/// Visits everything that a value refers to, freezes the tables and checks the functions. A
+/// file can nest its tables as deeply as it likes, so this uses a work list instead of
+/// recursion.
 class freezer {
 public:
   freezer(lua_State* lua, const field_name_set& decimal_fields)
@@ -246,6 +249,8 @@ private:
   }
 
   void enter_function() {
+    // The iterators of `pairs` and `gmatch` keep their position in an upvalue, which cannot be
+    // frozen. They are the only library functions with more than two.
     static constexpr int max_upvalues_without_state = 2;
     const int function = lua_gettop(lua_);
     if (lua_iscfunction(lua_, function)) {

@@ -166,6 +166,7 @@ static int table_sort(lua_State* lua) {
     lua_rawgeti(lua, 1, i);
     lua_rawseti(lua, 3, i);
   }
+  // The runs are merged back and forth between the copies, which are at 3 and 4 on the stack.
   int source = 3;
   for (lua_Integer width = 1; width < count; width *= 2) {
     merge_runs(lua, source, 7 - source, count, width);

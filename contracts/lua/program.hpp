@@ -1,6 +1,11 @@
 // A compiled contract. Its Lua state is restored after every run, so operations cannot
 // influence each other through it. The same file, arguments and host give the same result,
 // effects and gas on every node. Owned by the engine; one thread.
+//
+// A program has one sandbox for actions, the migration and tests. If a table has a `check` or a
+// `migrate`, the file is loaded into a second one for these. A check runs in the middle of an
+// action, at its `ctx.store`. In the same sandbox, the end of the check would restore the
+// memory that the action still uses.
 #pragma once
 
 #include "contracts/lua/host.hpp"

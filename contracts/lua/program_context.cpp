@@ -124,6 +124,7 @@ static int context_settle(lua_State* lua) {
   table_argument(lua, 1);
   auto fields = map_argument(lua, 1);
   // Contracts cannot read balances, so they cannot know beforehand whether a limit is reached.
+  // With `if_covered`, they get false then, and the action goes on.
   const auto* flag = find(fields, "if_covered");
   if (flag != nullptr && flag->as<bool>() == nullptr) raise(lua, "if_covered is true or false");
   const bool may_decline = flag != nullptr && *flag->as<bool>();

@@ -39,7 +39,11 @@ listing listing_argument(lua_State* lua, int number);
 /// Raises an error if all rows were requested but there are more.
 void check_all(lua_State* lua, const listing& asked, std::size_t found);
 
-/// Calls the host and returns its answer, or stops the run if it refuses. Synchronizes the gas.
+/// Calls the host and returns its answer, or stops the run if it refuses.
+///
+/// Lua code and the host use the same budget, but each counts for itself. So before the call,
+/// the host is charged what Lua has spent, and afterwards Lua gets what the host has left. In a
+/// test the sandbox holds the budget, so it is the other way round.
 template <class F>
 auto ask_host(lua_State* lua, F&& call) {
   auto& box = sandbox::of(lua);

@@ -60,8 +60,11 @@ bool sandbox::may_grow(std::size_t old_size, std::size_t new_size) const {
   return !reading_ || churned_bytes_ + new_size <= limits_.churn_bytes;
 }
 
-// As Lua requires: size 0 frees, shrinking never fails, and for a new block `old_size` is a
-// type.
+// Lua's allocator. Here we enforce the memory limits, and take the
+// measures for surcharges. The first allocation is the state itself, and the second its stack.
+//
+// As Lua requires, size 0 frees, shrinking never fails, and for a new block `old_size` is the
+// type of the object.
 void* sandbox::allocate(void* self, void* old, std::size_t old_size, std::size_t new_size) {
   auto& box = *static_cast<sandbox*>(self);
   const int tag = old == nullptr ? static_cast<int>(old_size) : 0;
@@ -109,7 +112,9 @@ void* sandbox::allocate(void* self, void* old, std::size_t old_size, std::size_t
   return fresh;
 }
 
-/// Called when Lua frees its stack, which it does right after allocating a larger one.
+/// Called when Lua frees its stack, which it does right after allocating a larger one. So the
+/// newest allocation is the new stack. An allocator cannot raise an error. So if the stack is
+/// too large, we take gas and memory away, and the run ends at its next use of either.
 void sandbox::note_stack() {
   stack_ = latest_;
   load_.stack_bytes = std::max(load_.stack_bytes, latest_size_);
@@ -124,8 +129,8 @@ void sandbox::note_stack() {
 static constexpr std::size_t bytes_a_node =
     24; // in the hash part of a table, which has 2^n nodes
 
-// Hash parts are recognized by their size. A wrong guess costs extra gas, but equally on all
-// nodes.
+// Lua names the type of a new object, but not of a table's parts. So hash parts are recognized
+// by their size. A wrong guess costs extra gas, but equally on all nodes.
 void sandbox::measure_new(int tag, const void* piece, std::size_t size) {
   if (tag == LUA_TSTRING) {
     newest_text_ = piece;
@@ -152,13 +157,15 @@ static std::size_t chain_length(const void* text) {
   return length;
 }
 
-/// Lua puts a string at the head of its chain right after allocating it.
+/// Counts the collisions of the last new string. That cannot be done in its own allocation,
+/// because Lua puts the string at the head of its chain only afterwards.
 void sandbox::measure_newest_text() {
   if (const auto* text = std::exchange(newest_text_, nullptr))
     load_.collisions = std::max(load_.collisions, chain_length(text));
 }
 
-/// Measures what remains after loading.
+/// Measures the strings and tables that remain after loading. Each run begins with their
+/// surcharges.
 void sandbox::measure_saved() {
   newest_text_ = nullptr;
   load_ = {};
@@ -209,7 +216,8 @@ void sandbox::hold_outside(lua_State* lua, std::size_t size) {
 
 // --- gas
 
-/// The surcharge for one hook period.
+/// The surcharge for the instructions since the last call of the hook, with the gas for the
+/// memory that they have used. The allocator only adds that up, since it cannot stop a run.
 std::uint64_t sandbox::price_of_period() {
   const auto moved = moved_bytes_ / vm_prices.moved_bytes_a_gas;
   moved_bytes_ %= vm_prices.moved_bytes_a_gas;

@@ -2,6 +2,23 @@
 // fixed and addresses come from an arena, so the same code allocates the same bytes on every
 // node. After the contract file is loaded, every run starts from the same saved memory. Owned
 // by one parse or one program; one thread.
+//
+// A sandbox has two states:
+// - Loading (`reading()`): `run` executes the file under parse_limits. Garbage is collected.
+// - Sealed, from `seal` on: `run_sealed` calls functions of the file under run_limits and gas.
+//   Nothing is collected, and the memory is restored after each run.
+//
+// Why it is restored: nodes restart at different times, and compile a contract anew then. If a
+// run left anything behind, even garbage, the next one could hit the memory limit at one node
+// and not at another, and their tables would differ.
+//
+// Invariants:
+// - Each run begins with the same bytes in the arena, and with the same surcharges.
+// - The first reason to stop a run is kept, and `pcall` cannot catch it.
+//
+// Lua reports only how many instructions have run, but one instruction can take very long
+// (vm_gas.hpp). So the allocator watches the sizes of strings, tables and the stack, and the
+// hook adds a surcharge for them to each period of instructions.
 #pragma once
 
 #include "contracts/lua/arena.hpp"
@@ -118,9 +135,10 @@ private:
   std::size_t first_size_ = 0;
   const void* stack_ = nullptr; ///< Lua's stack
   const void* saved_stack_ = nullptr;
-  const void* latest_ = nullptr;
+  const void* latest_ = nullptr; ///< the newest allocation
   std::size_t latest_size_ = 0;
-  /// Makes single instructions more expensive, see vm_gas.hpp.
+  /// The largest sizes that this run has had so far. They make single instructions more
+  /// expensive, see vm_gas.hpp.
   struct load {
     std::size_t text_bytes = 0, nodes = 0, entries = 0, collisions = 0, stack_bytes = 0;
   };
@@ -132,7 +150,7 @@ private:
   std::unordered_map<const void*, std::size_t> texts_read_, nodes_read_; ///< while loading
   bool reading_ = true;
   bool zero_bytes_ = false; ///< see note_zero_byte
-  bool exhausted_ = false;
+  bool exhausted_ = false;  ///< the run gets no more memory
   std::uint64_t gas_, spent_ = 0;
   stop_reason stop_ = stop_reason::none;
   refusal refusal_;

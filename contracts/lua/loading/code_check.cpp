@@ -15,7 +15,10 @@ namespace tallymesh::contracts {
 
 namespace {
 
-// The instructions of Lua 5.4 that the checks look for.
+// The instructions of Lua 5.4 that the checks look for, with the numbers of lopcodes.h. From
+// the lowest bit on, an instruction has the opcode (7 bits), A (8), the flag k (1), B (8) and C
+// (8). A is usually the register that it writes. LOADK has its constant in the 17 bits after A,
+// and JMP its offset in the 25 bits after the opcode.
 enum opcode : std::uint32_t {
   op_move = 0,
   op_loadf = 2,

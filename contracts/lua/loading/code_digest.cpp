@@ -33,7 +33,8 @@ public:
   const std::string& text() const { return text_; }
 
 private:
-  /// More than an address takes, so that the budget does not depend on one.
+  /// Each part costs at least this. An address has fewer digits, so the budget does not depend
+  /// on how many it has in this process.
   static constexpr std::size_t min_part_bytes = 32;
 
   bool spend(std::size_t size_bytes) {

@@ -1,4 +1,14 @@
 // Parses a contract file: runs it, and checks the table that it returns.
+//
+// A contract file is a Lua program, which may compute its declarations. `read_file`, near the
+// end, has the stages:
+// 1. `check_source` refuses texts that would make Lua slow, or could hide code from reviewers.
+// 2. The sandbox runs the file, with the constructors of types as its globals.
+// 3. `declaration_parser` turns the returned table into a `contract`.
+// 4. `freeze_deep` makes all that remains read-only, and checks the code of its functions.
+//
+// Activation parses the file on the chain. So all nodes must accept the same files, and a new
+// check here needs a new mesh version.
 #include "contracts/lua/library.hpp"
 #include "contracts/lua/loading/code_digest.hpp"
 #include "contracts/lua/loading/constructors.hpp"
@@ -40,6 +50,7 @@ private:
     std::abort(); // lua_error does not return
   }
 
+  /// Calls `inspect` with the field of this name on top of the stack; nil if it is missing.
   template <class F>
   auto with(const char* name, F&& inspect) {
     return with_pushed([&] { lua_pushstring(lua_, name); }, inspect);
@@ -66,6 +77,7 @@ private:
                           const std::string& example) const;
   name_list text_list(const std::string& path, std::size_t max_count,
                       const std::string& example) const;
+  /// Fails if the table on top has a name that is not allowed.
   void only(const std::string& path, const name_list& allowed,
             const std::string& example) const;
 
@@ -701,7 +713,8 @@ void declaration_parser::inherit_labels(contract& parsed) {
     });
 }
 
-/// All that can refuse gets these labels, at "!" and the code, which is no path of a field.
+/// Reads the texts for the codes of refusals. Each action, and each table with a `check`, gets
+/// them as labels. Their path is "!" and the code, which cannot be the path of a field.
 void declaration_parser::read_refusals(contract& parsed) {
   static constexpr char example[] = "refusals = { sold_out = { en = \"This is sold out.\" } }";
   constexpr std::size_t max_refusals = 256;
@@ -839,7 +852,8 @@ void declaration_parser::read_counters(table& into, const std::string& path) {
   }
 }
 
-/// Rights and `retire` depend only on fields of the key.
+/// A personal field can lose its value, so nothing else may depend on it. Rights and `retire`
+/// need no check of their own here, because they depend only on fields of the key.
 void declaration_parser::read_personal(table& into, const std::string& path) {
   if (lua_isnil(lua_, -1)) return;
   for (const auto& name : text_list(path, max_fields, "personal = { \"name\", \"phone\" }")) {

@@ -28,6 +28,9 @@ private:
 
 /// The order in which a file writes the names of a table, which Lua does not keep. Refers to
 /// the source. Its time and memory are linear in the length of the file.
+///
+/// It lists the names in each pair of braces. The sum of their hashes does not depend on their
+/// order, so the sorted fields of a parsed table find the braces in which they were written.
 class written_order {
 public:
   explicit written_order(std::string_view source);
