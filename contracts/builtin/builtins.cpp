@@ -37,16 +37,16 @@ const native_effects& native() {
   return all;
 }
 
-static contract_entry entry_of(const builtin& x) {
-  auto declared =
-      parse(x.source, "built-in contract " + std::string(x.name), {}, {.builtin = true});
-  if (!declared || declared->name != x.name) {
+static contract_entry entry_of(const builtin& built_in) {
+  auto declared = parse(built_in.source, "built-in contract " + std::string(built_in.name), {},
+                        {.builtin = true});
+  if (!declared || declared->name != built_in.name) {
     std::fprintf(stderr, "%s\n",
                  declared ? "a built-in contract declares another name"
                           : declared.error().context.c_str());
     std::abort();
   }
-  return {std::move(*declared), std::string(x.source), &x};
+  return {std::move(*declared), std::string(built_in.source), &built_in};
 }
 
 std::vector<contract_entry> builtin_entries() {

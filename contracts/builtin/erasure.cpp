@@ -411,20 +411,20 @@ result<void> check_upgrade(const contracts::contract& now,
 }
 
 tallymesh::erasure order_of(const value_map& row) {
-  tallymesh::erasure x;
+  tallymesh::erasure order;
   const auto& id = bytes_in(row, "id");
-  TALLYMESH_INVARIANT(id.size() == x.id.raw.size());
-  std::copy(id.begin(), id.end(), x.id.raw.begin());
-  x.node = text_in(row, "node");
-  x.author = text_in(row, "author");
-  x.table = text_in(row, "table");
-  x.key = bytes_in(row, "row_key");
-  x.reason = text_in(row, "reason");
-  x.height = static_cast<block_height>(number_in(row, "height"));
-  x.position = static_cast<std::uint32_t>(number_in(row, "position"));
-  x.time_ms = number_in(row, "ordered_ms");
-  static_cast<erasure_reach&>(x) = decode<erasure_reach>(bytes_in(row, "reach")).value();
-  return x;
+  TALLYMESH_INVARIANT(id.size() == order.id.raw.size());
+  std::copy(id.begin(), id.end(), order.id.raw.begin());
+  order.node = text_in(row, "node");
+  order.author = text_in(row, "author");
+  order.table = text_in(row, "table");
+  order.key = bytes_in(row, "row_key");
+  order.reason = text_in(row, "reason");
+  order.height = static_cast<block_height>(number_in(row, "height"));
+  order.position = static_cast<std::uint32_t>(number_in(row, "position"));
+  order.time_ms = number_in(row, "ordered_ms");
+  static_cast<erasure_reach&>(order) = decode<erasure_reach>(bytes_in(row, "reach")).value();
+  return order;
 }
 
 std::vector<tallymesh::erasure> orders_in(const execution& block) {

@@ -17,10 +17,10 @@ TALLYMESH_ENCODING(comparison::answer);
 
 namespace tallymesh::comparison {
 
-void total::add(const total& x) {
-  rows += x.rows;
-  sum.high += x.sum.high, sum.low += x.sum.low;
-  more.high += x.more.high, more.low += x.more.low;
+void total::add(const total& other) {
+  rows += other.rows;
+  sum.high += other.sum.high, sum.low += other.sum.low;
+  more.high += other.more.high, more.low += other.more.low;
 }
 
 row_hasher::row_hasher(const terms& terms) : secret_(terms.secret), fields_(terms.fields) {
@@ -29,9 +29,9 @@ row_hasher::row_hasher(const terms& terms) : secret_(terms.secret), fields_(term
 }
 
 /// SipHash with 128 bits. `key`: 16 bytes.
-static fingerprint hash(bytes_view x, const std::uint8_t* key) {
+static fingerprint hash(bytes_view content, const std::uint8_t* key) {
   std::array<std::uint8_t, 16> raw;
-  crypto_shorthash_siphashx24(raw.data(), x.data(), x.size(), key);
+  crypto_shorthash_siphashx24(raw.data(), content.data(), content.size(), key);
   return {read_little_endian<std::uint64_t>(raw.data()),
           read_little_endian<std::uint64_t>(raw.data() + 8)};
 }

@@ -30,7 +30,7 @@ struct total {
   std::uint64_t rows = 0;
   fingerprint sum, more;
 
-  void add(const total& x);
+  void add(const total& other);
   template <class Archive>
   void serialize(Archive& a) {
     a(rows, sum, more);

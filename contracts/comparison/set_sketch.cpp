@@ -7,14 +7,14 @@ namespace tallymesh::comparison {
 
 namespace {
 
-std::uint64_t mixed(std::uint64_t x) {
-  x = (x ^ (x >> 32)) * 0xd6e8feb86659fd93;
-  x = (x ^ (x >> 32)) * 0xd6e8feb86659fd93;
-  return x ^ (x >> 32);
+std::uint64_t mixed(std::uint64_t bits) {
+  bits = (bits ^ (bits >> 32)) * 0xd6e8feb86659fd93;
+  bits = (bits ^ (bits >> 32)) * 0xd6e8feb86659fd93;
+  return bits ^ (bits >> 32);
 }
 
-std::uint32_t checksum(const fingerprint& x) {
-  return static_cast<std::uint32_t>(mixed(x.high + mixed(x.low)));
+std::uint32_t checksum(const fingerprint& member) {
+  return static_cast<std::uint32_t>(mixed(member.high + mixed(member.low)));
 }
 
 /// The numbers of the symbols that contain a member: symbol i with probability 1 / (1 + i / 2),
@@ -40,17 +40,17 @@ private:
 };
 
 /// XOR subtracts as it adds.
-coded_symbol negated(coded_symbol x) {
-  x.count = static_cast<std::int16_t>(-x.count);
-  return x;
+coded_symbol negated(coded_symbol symbol) {
+  symbol.count = static_cast<std::int16_t>(-symbol.count);
+  return symbol;
 }
 
 } // namespace
 
-void coded_symbol::add(const coded_symbol& x) {
-  sum.high ^= x.sum.high, sum.low ^= x.sum.low;
-  check ^= x.check;
-  count = static_cast<std::int16_t>(count + x.count);
+void coded_symbol::add(const coded_symbol& other) {
+  sum.high ^= other.sum.high, sum.low ^= other.sum.low;
+  check ^= other.check;
+  count = static_cast<std::int16_t>(count + other.count);
 }
 
 void set_sketch::add(const fingerprint& member) {

@@ -32,7 +32,7 @@ struct coded_symbol {
   std::int16_t count = 0;  ///< modulo 2^16; only small differences matter
 
   /// The symbol of both parts of a set.
-  void add(const coded_symbol& x);
+  void add(const coded_symbol& other);
   template <class Archive>
   void serialize(Archive& a) {
     a(sum, check, count);

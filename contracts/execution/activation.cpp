@@ -11,13 +11,13 @@
 
 namespace tallymesh::contracts {
 
-std::string_view to_string(activation_fault x) {
+std::string_view to_string(activation_fault why) {
   static constexpr std::string_view names[] = {
       "not_parsed",        "other_contract",     "built_in",         "cannot_run",
       "closed_rows",       "contradicts_others", "table_has_rows",   "row_does_not_fit",
       "key_would_change",  "too_much_work",      "migration_failed", "encryption_changed",
       "needs_two_versions"};
-  return names[static_cast<std::size_t>(x)];
+  return names[static_cast<std::size_t>(why)];
 }
 
 namespace {

@@ -34,7 +34,7 @@ enum class activation_fault : std::uint8_t {
   encryption_changed, ///< it encrypts, decrypts or narrows a field or a parameter
   needs_two_versions, ///< it has `migrate`, and adds `unique` or a reference to a table
 };
-std::string_view to_string(activation_fault x);
+std::string_view to_string(activation_fault why);
 
 /// The codes and names are stored in the tables, and are the same on every node. `text` and the
 /// row are only for people who may read it.

@@ -47,17 +47,17 @@ static std::uint64_t decoding_gas(bytes_view& rest, bool has_names) {
 
 // --- programs
 
-result<program*> engine::program_of(const contract_entry& x) {
-  const auto found = programs_.find(x.declared.source);
+result<program*> engine::program_of(const contract_entry& entry) {
+  const auto found = programs_.find(entry.declared.source);
   if (found != programs_.end()) return found->second.get();
-  TALLYMESH_TRY(auto program, program::make(x.source, x.declared.name, limits_));
+  TALLYMESH_TRY(auto program, program::make(entry.source, entry.declared.name, limits_));
   has_more_ = true;
-  return programs_.emplace(x.declared.source, std::move(program)).first->second.get();
+  return programs_.emplace(entry.declared.source, std::move(program)).first->second.get();
 }
 
-result<void> engine::compile(const contract_entry& x) {
-  if (x.native != nullptr || !x.declared.has_code()) return {};
-  TALLYMESH_CHECK(program_of(x));
+result<void> engine::compile(const contract_entry& entry) {
+  if (entry.native != nullptr || !entry.declared.has_code()) return {};
+  TALLYMESH_CHECK(program_of(entry));
   return {};
 }
 
@@ -746,7 +746,7 @@ result<value, refusal> engine::run_declared(transaction& tx, const contract_entr
   if (depth_ == max_call_depth) return refuse(outcome::too_deep, contract.declared.name);
   struct level {
     int& depth;
-    explicit level(int& x) : depth(x) { ++depth; }
+    explicit level(int& counter) : depth(counter) { ++depth; }
     ~level() { --depth; }
   } const here(depth_);
   TALLYMESH_CHECK(tx.charge(prices.call));

@@ -44,7 +44,7 @@ public:
   result<value, refusal> call(transaction& tx, std::string_view contract_name,
                               std::string_view action_name, const value_map& arguments);
 
-  result<void> compile(const contract_entry& x) override;
+  result<void> compile(const contract_entry& entry) override;
   result<void, refusal> check_row(transaction& tx, const table& where,
                                   const value_map& row) override;
   result<void, refusal> migrate(transaction& tx, const contract_entry& to) override;
@@ -78,7 +78,7 @@ private:
                                     std::string_view action_name, const value_map& arguments);
   result<value, refusal> run_declared(transaction& tx, const contract_entry& contract,
                                       const action& action, const value_map& arguments);
-  result<program*> program_of(const contract_entry& x);
+  result<program*> program_of(const contract_entry& entry);
 
   vm_limits limits_;
   std::map<digest, std::unique_ptr<program>> programs_; ///< by the digest of the source

@@ -141,17 +141,17 @@ static result<void, refusal> store_party(transaction& tx, const mesh_facts& mesh
   return tx.put(parties_table, row);
 }
 
-static result<void, refusal> store_voter_set(transaction& tx, const voter_set& x,
+static result<void, refusal> store_voter_set(transaction& tx, const voter_set& set,
                                              block_height sealed) {
-  TALLYMESH_TRY(const auto known, tx.get(epochs_table, {std::int64_t{x.epoch}}));
+  TALLYMESH_TRY(const auto known, tx.get(epochs_table, {std::int64_t{set.epoch}}));
   if (known) return {};
   std::string names;
-  for (const auto& each : x.voters)
+  for (const auto& each : set.voters)
     names += (names.empty() ? "" : ", ") + each.name;
-  return tx.put(epochs_table, make_row({{"epoch", std::int64_t{x.epoch}},
-                                        {"voter_set", encode(x)},
+  return tx.put(epochs_table, make_row({{"epoch", std::int64_t{set.epoch}},
+                                        {"voter_set", encode(set)},
                                         {"sealed_height", static_cast<std::int64_t>(sealed)},
-                                        {"vm", x.vm.version},
+                                        {"vm", set.vm.version},
                                         {"voters", std::move(names)}}));
 }
 
@@ -161,11 +161,12 @@ result<void, refusal> set_mesh(transaction& tx, mesh_facts next) {
   // The executor then goes through all contracts to drop unused programs.
   TALLYMESH_CHECK(
       tx.charge(copying_gas(next) + prices.visited * tx.rules().contracts().size()));
-  const auto as_node = [](const mesh_facts::party& x) {
-    return std::tie(x.at, x.role, x.address, x.link_key, x.offered, x.bytes_per_day);
+  const auto as_node = [](const mesh_facts::party& party) {
+    return std::tie(party.at, party.role, party.address, party.link_key, party.offered,
+                    party.bytes_per_day);
   };
-  const auto as_hosted = [](const mesh_facts::party& x) {
-    return std::tie(x.at, x.host, x.key, x.limits);
+  const auto as_hosted = [](const mesh_facts::party& party) {
+    return std::tie(party.at, party.host, party.key, party.limits);
   };
   const mesh_facts::party nobody{.name = {}, .role = node_role::none};
   for (node_index i = 0; i < next.parties.size(); ++i) {
@@ -202,32 +203,32 @@ static mesh_facts::party& read_name(mesh_facts& mesh, const value_map& row) {
   const auto number = static_cast<std::size_t>(number_in(row, "number"));
   if (number >= mesh.parties.size())
     mesh.parties.resize(number + 1, {.name = {}, .role = node_role::none});
-  auto& x = mesh.parties[number];
-  x.name = text_in(row, "name");
-  x.at = *tier_named(text_in(row, "tier"));
-  return x;
+  auto& party = mesh.parties[number];
+  party.name = text_in(row, "name");
+  party.at = *tier_named(text_in(row, "tier"));
+  return party;
 }
 
 /// Call it after all nodes are read, because it finds the host by its name.
 static void read_party(mesh_facts& mesh, const value_map& row) {
-  auto& x = read_name(mesh, row);
-  x.host = find(row, "host") ? mesh.index_of(text_in(row, "host")) : std::nullopt;
-  if (find(row, "key")) x.key = raw_in<public_key>(row, "key");
-  x.moved_height = static_cast<block_height>(number_in(row, "moved_height"));
-  x.limits = limits_in(row);
+  auto& party = read_name(mesh, row);
+  party.host = find(row, "host") ? mesh.index_of(text_in(row, "host")) : std::nullopt;
+  if (find(row, "key")) party.key = raw_in<public_key>(row, "key");
+  party.moved_height = static_cast<block_height>(number_in(row, "moved_height"));
+  party.limits = limits_in(row);
 }
 
 static void read_member(mesh_facts& mesh, const value_map& row) {
-  auto& x = read_name(mesh, row);
+  auto& party = read_name(mesh, row);
   for (int i = 0; i <= static_cast<int>(node_role::retired); ++i)
     if (to_string(static_cast<node_role>(i)) == text_in(row, "role"))
-      x.role = static_cast<node_role>(i);
-  x.address = text_in(row, "address");
-  x.link_key = raw_in<public_key>(row, "link_key");
-  if (find(row, "offered")) x.offered = raw_in<public_key>(row, "offered");
-  x.last_epoch = static_cast<std::uint32_t>(number_in(row, "last_epoch"));
-  x.rekeyed_epoch = static_cast<std::uint32_t>(number_in(row, "rekeyed_epoch"));
-  if (find(row, "bytes_per_day")) x.bytes_per_day = number_in(row, "bytes_per_day");
+      party.role = static_cast<node_role>(i);
+  party.address = text_in(row, "address");
+  party.link_key = raw_in<public_key>(row, "link_key");
+  if (find(row, "offered")) party.offered = raw_in<public_key>(row, "offered");
+  party.last_epoch = static_cast<std::uint32_t>(number_in(row, "last_epoch"));
+  party.rekeyed_epoch = static_cast<std::uint32_t>(number_in(row, "rekeyed_epoch"));
+  if (find(row, "bytes_per_day")) party.bytes_per_day = number_in(row, "bytes_per_day");
 }
 
 bool read_members(mesh_facts& mesh, const table_source& tables) {
@@ -267,8 +268,8 @@ result<digest, refusal> record_signers(transaction& tx) {
   const auto& mesh = tx.rules().mesh();
   std::string nodes;
   for (std::size_t i = 0; i < mesh.parties.size(); ++i)
-    if (const auto& x = mesh.parties[i]; x.runs_node())
-      nodes += std::to_string(i) + " " + x.name + " " + x.link_key.hex() + "\n";
+    if (const auto& party = mesh.parties[i]; party.runs_node())
+      nodes += std::to_string(i) + " " + party.name + " " + party.link_key.hex() + "\n";
   TALLYMESH_CHECK(
       tx.charge(prices.visited * mesh.parties.size() + 3 * prices.byte * nodes.size()));
   const auto id = signers_digest(mesh.newest.epoch, nodes);

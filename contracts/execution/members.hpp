@@ -14,8 +14,8 @@ constexpr std::string_view members_table = "mesh.members", parties_table = "mesh
 
 /// A key, digest or signature as the value of a field.
 template <class T>
-value raw_value(const T& x) {
-  return bytes(x.raw.begin(), x.raw.end());
+value raw_value(const T& content) {
+  return bytes(content.raw.begin(), content.raw.end());
 }
 /// The reverse. The field must exist, and be declared with the size of T.
 template <class T>

@@ -113,21 +113,21 @@ result<void, refusal> store_tables(transaction& tx, const contract& version) {
 }
 
 account account_of(const value_map& row) {
-  account x;
-  x.is_admin = *find(row, "admin")->as<bool>();
-  x.is_active = *find(row, "active")->as<bool>();
+  account stored;
+  stored.is_admin = *find(row, "admin")->as<bool>();
+  stored.is_active = *find(row, "active")->as<bool>();
   if (const auto* key = find(row, "key")) {
     const auto& raw = *key->as<bytes>();
-    std::copy(raw.begin(), raw.end(), x.key.emplace().raw.begin());
+    std::copy(raw.begin(), raw.end(), stored.key.emplace().raw.begin());
   }
   for (const auto& node : names_in(text_in(row, "admitted")))
-    x.admitted.emplace(node);
+    stored.admitted.emplace(node);
   for (const auto& role : names_in(text_in(row, "roles")))
-    x.roles.emplace(role);
-  x.granted = scope_set::from_texts(names_in(text_in(row, "scopes")));
-  x.times_disabled = static_cast<std::uint32_t>(number_in(row, "times_disabled"));
-  x.limits = limits_in(row);
-  return x;
+    stored.roles.emplace(role);
+  stored.granted = scope_set::from_texts(names_in(text_in(row, "scopes")));
+  stored.times_disabled = static_cast<std::uint32_t>(number_in(row, "times_disabled"));
+  stored.limits = limits_in(row);
+  return stored;
 }
 
 /// The same contracts, with the parties and accounts that the tables have.

@@ -22,8 +22,8 @@ constexpr std::int64_t default_time_ms = 1'767'225'600'000; // 2026-01-01
 /// contract_set requires them to exist, and those that the test uses.
 class parties {
 public:
-  void add(const contract& x) {
-    for_each_rights(x,
+  void add(const contract& declared) {
+    for_each_rights(declared,
                     [&](const std::string&, const std::vector<grantee>& list) { add(list); });
   }
 

@@ -545,14 +545,14 @@ node_index transaction::home_of(const actor& account) const {
 
 result<migration_facts, refusal>
 transaction::migration_of(const table& table, change_place previous, bool keeps_row) {
-  auto made = *migration_;
-  made.values.place = next_place();
-  if (keeps_row && table.full_name.starts_with(made.contract + '.')) {
+  auto migration = *migration_;
+  migration.values.place = next_place();
+  if (keeps_row && table.full_name.starts_with(migration.contract + '.')) {
     TALLYMESH_CHECK(charge(authorship_gas));
-    made.values = over_.authorship_of(previous, below_);
+    migration.values = over_.authorship_of(previous, below_);
   }
-  made.author_party = rules().mesh().parties.at(made.values.author.home).name;
-  return made;
+  migration.author_party = rules().mesh().parties.at(migration.values.author.home).name;
+  return migration;
 }
 
 result<void, refusal> transaction::write(const table& table, bytes key, held_row before,

@@ -55,7 +55,7 @@ class code_runner {
 public:
   virtual ~code_runner() = default;
   /// Compiles the contract's file. Errors: bad_config, too_large.
-  virtual result<void> compile(const contract_entry& x) = 0;
+  virtual result<void> compile(const contract_entry& entry) = 0;
   /// Runs the table's `check`. Refusals: check_failed, and those of a running function.
   virtual result<void, refusal> check_row(transaction& tx, const table& table,
                                           const value_map& row) = 0;

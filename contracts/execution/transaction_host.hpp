@@ -47,7 +47,9 @@ public:
 
 private:
   result<const table*, refusal> readable(std::string_view name) const;
-  bool is_own(const table& x) const { return running_.declared.find_table(x.name) == &x; }
+  bool is_own(const table& table) const {
+    return running_.declared.find_table(table.name) == &table;
+  }
   actor reading() const;
   result<std::vector<value_map>, refusal> visible(const table& table,
                                                   std::vector<value_map> rows) const;

@@ -63,19 +63,19 @@ std::string_view kind_of(const json::value& input) {
 }
 
 /// Including keys.
-std::ptrdiff_t strings_in(const json::value& x) {
-  std::ptrdiff_t count = x.is_string();
-  if (const auto* list = x.if_array())
+std::ptrdiff_t strings_in(const json::value& input) {
+  std::ptrdiff_t count = input.is_string();
+  if (const auto* list = input.if_array())
     for (const auto& each : *list)
       count += strings_in(each);
-  if (const auto* object = x.if_object())
+  if (const auto* object = input.if_object())
     for (const auto& each : *object)
       count += 1 + strings_in(each.value());
   return count;
 }
 
-std::optional<std::int64_t> integer_of(const json::value& x) {
-  if (const auto* number = x.if_int64()) return *number;
+std::optional<std::int64_t> integer_of(const json::value& input) {
+  if (const auto* number = input.if_int64()) return *number;
   return std::nullopt; // Boost.JSON uses uint64 only for numbers beyond int64
 }
 
@@ -378,8 +378,9 @@ public:
   }
 
 private:
-  static result<void> read_name(std::string_view name, const json::value& x, std::string& out) {
-    const auto* text = x.if_string();
+  static result<void> read_name(std::string_view name, const json::value& input,
+                                std::string& out) {
+    const auto* text = input.if_string();
     if (!text || text->empty() || text->size() > limits::max_name_bytes)
       return make_error(errc::malformed,
                         "\"" + std::string(name) + "\" must be a name of 1 to 64 bytes");

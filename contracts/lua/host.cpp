@@ -5,22 +5,22 @@
 namespace tallymesh::contracts {
 
 /// The values in the order of `fields`, if those begin with exactly the names in `where`.
-static std::optional<value_list> prefix_of(const table& x, const field_numbers& fields,
+static std::optional<value_list> prefix_of(const table& table, const field_numbers& fields,
                                            const value_map& where) {
   if (where.size() > fields.size()) return std::nullopt;
   value_list prefix;
   for (std::size_t i = 0; i < where.size(); ++i) {
-    const auto* given = find(where, x.fields[fields[i]].name);
+    const auto* given = find(where, table.fields[fields[i]].name);
     if (given == nullptr) return std::nullopt;
     prefix.push_back(*given);
   }
   return prefix;
 }
 
-static result<index_choice, refusal> converted(const table& x, const field_numbers& fields,
+static result<index_choice, refusal> converted(const table& table, const field_numbers& fields,
                                                index_choice choice) {
   for (std::size_t i = 0; i < choice.prefix.size(); ++i) {
-    const auto& declared = x.fields[fields[i]];
+    const auto& declared = table.fields[fields[i]];
     if (choice.prefix[i].is_null() && declared.optional) continue;
     TALLYMESH_TRY(auto converted, convert(declared, choice.prefix[i]));
     choice.prefix[i] = std::move(converted);
@@ -28,10 +28,10 @@ static result<index_choice, refusal> converted(const table& x, const field_numbe
   return choice;
 }
 
-const field* hidden_field_of(const table& x, const field_numbers& index, const actor& actor,
+const field* hidden_field_of(const table& table, const field_numbers& index, const actor& actor,
                              const value_map& row) {
   for (const auto number : index)
-    if (is_hidden(x, number, actor, false, row)) return &x.fields[number];
+    if (is_hidden(table, number, actor, false, row)) return &table.fields[number];
   return nullptr;
 }
 

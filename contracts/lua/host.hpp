@@ -72,7 +72,7 @@ public:
 
 /// The first field of the index that is hidden from `actor`, or null. With a hidden field the
 /// index must not be used, since the order of the rows would reveal how its values compare.
-const field* hidden_field_of(const table& x, const field_numbers& index, const actor& actor,
+const field* hidden_field_of(const table& table, const field_numbers& index, const actor& actor,
                              const value_map& row = {});
 
 /// The index or key whose first fields are the given ones, in any order.

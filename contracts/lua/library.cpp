@@ -313,13 +313,13 @@ static ordered_key key_at(lua_State* lua, int at) {
                  + type_word(lua, at));
 }
 
-static void push_key(lua_State* lua, const ordered_key& x) {
-  if (x.kind == 0)
-    lua_pushinteger(lua, x.number);
-  else if (x.kind == 1)
-    lua_pushlstring(lua, x.text.data(), x.text.size());
+static void push_key(lua_State* lua, const ordered_key& key) {
+  if (key.kind == 0)
+    lua_pushinteger(lua, key.number);
+  else if (key.kind == 1)
+    lua_pushlstring(lua, key.text.data(), key.text.size());
   else
-    lua_pushboolean(lua, static_cast<int>(x.number));
+    lua_pushboolean(lua, static_cast<int>(key.number));
 }
 
 static std::vector<ordered_key> ordered_keys(lua_State* lua, int content) {

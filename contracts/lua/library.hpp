@@ -60,7 +60,7 @@ void freeze_deep(lua_State* lua, int at, const field_name_set& decimal_fields);
 /// Pushes a sorted list of the table's keys: integers, then strings, then booleans.
 void push_ordered_keys(lua_State* lua, int at);
 
-void push_decimal(lua_State* lua, decimal x);
+void push_decimal(lua_State* lua, decimal number);
 const decimal* decimal_at(lua_State* lua, int at);
 /// The function decimal("12.50", 2).
 int make_decimal_value(lua_State* lua);

@@ -11,9 +11,9 @@ namespace tallymesh::contracts {
 static constexpr char decimal_metatable[] = "decimal";
 __extension__ using wide = __int128;
 
-void push_decimal(lua_State* lua, decimal x) {
+void push_decimal(lua_State* lua, decimal number) {
   static_assert(std::is_trivially_destructible_v<decimal>);
-  new (lua_newuserdatauv(lua, sizeof x, 0)) decimal(x);
+  new (lua_newuserdatauv(lua, sizeof number, 0)) decimal(number);
   luaL_setmetatable(lua, decimal_metatable);
 }
 
@@ -61,19 +61,19 @@ static aligned both_arguments(lua_State* lua) {
 }
 
 static int decimal_add(lua_State* lua) {
-  const auto x = both_arguments(lua);
-  push_decimal(lua, narrowed(lua, x.left + x.right, x.scale));
+  const auto operands = both_arguments(lua);
+  push_decimal(lua, narrowed(lua, operands.left + operands.right, operands.scale));
   return 1;
 }
 static int decimal_subtract(lua_State* lua) {
-  const auto x = both_arguments(lua);
-  push_decimal(lua, narrowed(lua, x.left - x.right, x.scale));
+  const auto operands = both_arguments(lua);
+  push_decimal(lua, narrowed(lua, operands.left - operands.right, operands.scale));
   return 1;
 }
 static int decimal_negate(lua_State* lua) {
   spend_call(lua);
-  const auto x = number_argument(lua, 1);
-  push_decimal(lua, narrowed(lua, -static_cast<wide>(x.units), x.scale));
+  const auto number = number_argument(lua, 1);
+  push_decimal(lua, narrowed(lua, -static_cast<wide>(number.units), number.scale));
   return 1;
 }
 static int decimal_multiply(lua_State* lua) {
@@ -89,18 +89,18 @@ static int decimal_multiply(lua_State* lua) {
   return 1;
 }
 static int decimal_equal(lua_State* lua) {
-  const auto x = both_arguments(lua);
-  lua_pushboolean(lua, x.left == x.right);
+  const auto operands = both_arguments(lua);
+  lua_pushboolean(lua, operands.left == operands.right);
   return 1;
 }
 static int decimal_less(lua_State* lua) {
-  const auto x = both_arguments(lua);
-  lua_pushboolean(lua, x.left < x.right);
+  const auto operands = both_arguments(lua);
+  lua_pushboolean(lua, operands.left < operands.right);
   return 1;
 }
 static int decimal_less_or_equal(lua_State* lua) {
-  const auto x = both_arguments(lua);
-  lua_pushboolean(lua, x.left <= x.right);
+  const auto operands = both_arguments(lua);
+  lua_pushboolean(lua, operands.left <= operands.right);
   return 1;
 }
 
@@ -173,12 +173,13 @@ static int decimal_divide(lua_State* lua) {
 /// a:round(scale, rounding)
 static int decimal_round(lua_State* lua) {
   spend_call(lua);
-  const auto x = number_argument(lua, 1);
+  const auto number = number_argument(lua, 1);
   const int scale = scale_argument(lua, 2);
   const auto rounding = text_argument(lua, 3);
-  const auto units = scale >= x.scale
-                         ? x.units * power_of_ten(scale - x.scale)
-                         : divide(lua, x.units, power_of_ten(x.scale - scale), rounding);
+  const auto units =
+      scale >= number.scale
+          ? number.units * power_of_ten(scale - number.scale)
+          : divide(lua, number.units, power_of_ten(number.scale - scale), rounding);
   push_decimal(lua, narrowed(lua, units, scale));
   return 1;
 }

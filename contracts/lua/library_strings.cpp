@@ -303,19 +303,19 @@ static auto with_pattern(lua_State* lua, F&& body) {
   const char* why = nullptr;
   try {
     return body();
-  } catch (const bad_pattern& x) {
-    why = x.why;
+  } catch (const bad_pattern& fault) {
+    why = fault.why;
   }
   raise(lua, why);
 }
 
-static void push_capture(lua_State* lua, std::string_view text, const capture& x) {
-  if (x.position) {
-    lua_pushinteger(lua, static_cast<lua_Integer>(x.start + 1));
+static void push_capture(lua_State* lua, std::string_view text, const capture& captured) {
+  if (captured.position) {
+    lua_pushinteger(lua, static_cast<lua_Integer>(captured.start + 1));
     return;
   }
-  spend_bytes(lua, x.size);
-  push_text(lua, text.substr(x.start, x.size));
+  spend_bytes(lua, captured.size);
+  push_text(lua, text.substr(captured.start, captured.size));
 }
 
 /// Pushes the captures, or the whole match if there are none and `whole` is set.

@@ -125,8 +125,8 @@ std::string at_line(int line) { return line > 0 ? "line " + std::to_string(line)
 result<contract> compiled_program::load_into(loaded_file& file, std::string_view source,
                                              const parse_options& options) {
   auto declared = read_file(file.box, file.types, source, file_name_, limits_.file, options,
-                            [&](lua_State* lua, const contract& x) {
-                              refer_to_functions(lua, x, file);
+                            [&](lua_State* lua, const contract& parsed) {
+                              refer_to_functions(lua, parsed, file);
                               push_context(lua);
                               file.context = luaL_ref(lua, LUA_REGISTRYINDEX);
                               push_test_tool(lua);

@@ -44,16 +44,16 @@ static void show(const value& value, std::string& into) {
     into += "nil";
   }
 }
-static std::string shown(const value& x) {
+static std::string shown(const value& content) {
   std::string text;
-  show(x, text);
+  show(content, text);
   return printable(std::move(text), max_shown_bytes);
 }
 
-static std::string shown(const operation_result& x) {
-  std::string text(to_string(x.why));
-  if (!x.detail.empty()) text += " (" + x.detail + ")";
-  return x.step == 0 ? text : text + " in step " + std::to_string(x.step);
+static std::string shown(const operation_result& actual) {
+  std::string text(to_string(actual.why));
+  if (!actual.detail.empty()) text += " (" + actual.detail + ")";
+  return actual.step == 0 ? text : text + " in step " + std::to_string(actual.step);
 }
 
 // --- author and time

@@ -51,17 +51,17 @@ void push_row(lua_State* lua, const value_map& row) {
 }
 
 /// Like push_value, but from an encoded value.
-static void push_encoded(lua_State* lua, bytes_view x) {
+static void push_encoded(lua_State* lua, bytes_view encoded) {
   luaL_checkstack(lua, 4, nullptr);
-  switch (kind_of(x)) {
+  switch (kind_of(encoded)) {
   case value_kind<bool>:
-    return lua_pushboolean(lua, flag_of(x));
+    return lua_pushboolean(lua, flag_of(encoded));
   case value_kind<std::int64_t>:
-    return lua_pushinteger(lua, integer_of(x));
+    return lua_pushinteger(lua, integer_of(encoded));
   case value_kind<decimal>:
-    return push_decimal(lua, decimal_of(x));
+    return push_decimal(lua, decimal_of(encoded));
   default:
-    return push_given_text(lua, as_text(content_of(x)));
+    return push_given_text(lua, as_text(content_of(encoded)));
   }
 }
 
@@ -267,21 +267,21 @@ value_list key_arguments(lua_State* lua, int number) {
 
 // --- bytes
 
-static void make_bytes_of(const field& x, value& given) {
-  if (const auto* text = given.as<std::string>(); text && x.kind == field_kind::bytes)
+static void make_bytes_of(const field& type, value& given) {
+  if (const auto* text = given.as<std::string>(); text && type.kind == field_kind::bytes)
     given = bytes_of(*text);
 }
 
-value_map as_declared(const table* x, value_map row) {
+value_map as_declared(const table* table, value_map row) {
   for (auto& [name, each] : row)
-    if (const auto* declared = x == nullptr ? nullptr : x->find_field(name))
+    if (const auto* declared = table == nullptr ? nullptr : table->find_field(name))
       make_bytes_of(*declared, each);
   return row;
 }
 
-value_list as_declared(const table* x, value_list key) {
-  for (std::size_t i = 0; x != nullptr && i < std::min(key.size(), x->key.size()); ++i)
-    make_bytes_of(x->fields[x->key[i]], key[i]);
+value_list as_declared(const table* table, value_list key) {
+  for (std::size_t i = 0; table != nullptr && i < std::min(key.size(), table->key.size()); ++i)
+    make_bytes_of(table->fields[table->key[i]], key[i]);
   return key;
 }
 

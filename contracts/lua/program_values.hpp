@@ -26,8 +26,8 @@ value_list key_argument(lua_State* lua, int number);
 /// All arguments from `number` on as the values of a key.
 value_list key_arguments(lua_State* lua, int number);
 
-/// Converts strings to bytes where the table declares bytes. Does nothing if `x` is null.
-value_map as_declared(const table* x, value_map row);
-value_list as_declared(const table* x, value_list key);
+/// Converts strings to bytes where the table declares bytes. Does nothing if `table` is null.
+value_map as_declared(const table* table, value_map row);
+value_list as_declared(const table* table, value_list key);
 
 } // namespace tallymesh::contracts

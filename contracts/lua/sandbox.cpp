@@ -190,10 +190,11 @@ std::uint64_t sandbox::collision_surcharge() const {
 }
 
 std::uint64_t sandbox::surcharge() const {
-  const auto& x = load_;
-  return above(x.text_bytes, vm_prices.free_text_bytes, vm_prices.text_bytes_a_gas)
-         + (zero_bytes_ ? x.text_bytes / vm_prices.zero_bytes_a_gas : 0) + collision_surcharge()
-         + above(x.stack_bytes, vm_prices.free_stack_bytes, vm_prices.stack_bytes_a_gas);
+  const auto& peak = load_;
+  return above(peak.text_bytes, vm_prices.free_text_bytes, vm_prices.text_bytes_a_gas)
+         + (zero_bytes_ ? peak.text_bytes / vm_prices.zero_bytes_a_gas : 0)
+         + collision_surcharge()
+         + above(peak.stack_bytes, vm_prices.free_stack_bytes, vm_prices.stack_bytes_a_gas);
 }
 
 void sandbox::spend_walk(lua_State* lua) {

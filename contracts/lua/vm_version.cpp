@@ -102,8 +102,8 @@ result<void> check_vm(std::string_view pinned_version, const digest& pinned) {
                           + std::to_string(own.newest) + ", and the mesh has version "
                           + std::to_string(needed.number())
                           + "; install a newer release, and the node continues with its data");
-  const auto text_of = [](const vm_id& x) {
-    return "\"" + x.version + "\" (" + x.prices.short_hex() + ")";
+  const auto text_of = [](const vm_id& vm) {
+    return "\"" + vm.version + "\" (" + vm.prices.short_hex() + ")";
   };
   return make_error(errc::unsupported,
                     "vm: this mesh runs contracts with " + text_of(needed) + ", but release "

@@ -9,7 +9,7 @@ namespace tallymesh::contracts {
 
 static constexpr std::string_view tier_names[] = {"level1", "level2", "level3", "service"};
 
-std::string_view to_string(tier x) { return tier_names[static_cast<std::size_t>(x)]; }
+std::string_view to_string(tier level) { return tier_names[static_cast<std::size_t>(level)]; }
 
 std::optional<tier> tier_named(std::string_view name) {
   const auto at = std::find(std::begin(tier_names), std::end(tier_names), name);
@@ -129,65 +129,65 @@ bool covers_author(const std::vector<grantee>& list, const actor& actor) {
   });
 }
 
-bool may_read(const table& x, const actor& actor, const value_map& row) {
-  return covered(x.readers, actor, row)
-         && actor.scopes->allows(permission::read, x.contract_name());
+bool may_read(const table& table, const actor& actor, const value_map& row) {
+  return covered(table.readers, actor, row)
+         && actor.scopes->allows(permission::read, table.contract_name());
 }
 
-bool may_store(const table& x, const actor& actor, const value_map& row) {
-  return covered(x.storers, actor, row);
+bool may_store(const table& table, const actor& actor, const value_map& row) {
+  return covered(table.storers, actor, row);
 }
 
-bool may_delete(const table& x, const actor& actor, const value_map& row) {
-  return covered(x.deleters, actor, row);
+bool may_delete(const table& table, const actor& actor, const value_map& row) {
+  return covered(table.deleters, actor, row);
 }
 
-bool may_distribute(const table& x, const actor& actor, const value_map& row) {
-  return covered(x.distributors, actor, row);
+bool may_distribute(const table& table, const actor& actor, const value_map& row) {
+  return covered(table.distributors, actor, row);
 }
 
-bool may_erase(const table& x, const actor& actor, const value_map& row) {
-  return covered(x.erasers, actor, row);
+bool may_erase(const table& table, const actor& actor, const value_map& row) {
+  return covered(table.erasers, actor, row);
 }
 
-bool may_call(const action& x, const actor& actor, const value_map& arguments) {
-  return covered(x.may, actor, arguments);
+bool may_call(const action& action, const actor& actor, const value_map& arguments) {
+  return covered(action.may, actor, arguments);
 }
 
-bool is_hidden(const table& x, field_number field, const actor& actor, bool is_author,
+bool is_hidden(const table& table, field_number field, const actor& actor, bool is_author,
                const value_map& row) {
-  const auto at = std::find_if(x.hidden.begin(), x.hidden.end(),
+  const auto at = std::find_if(table.hidden.begin(), table.hidden.end(),
                                [&](const auto& each) { return each.first == field; });
-  if (at == x.hidden.end()) return false;
+  if (at == table.hidden.end()) return false;
   return !covered(at->second, actor, row) && !(is_author && covers_author(at->second, actor));
 }
 
-void hide_fields(const table& x, value_map& fields, const actor& actor, bool is_author,
+void hide_fields(const table& table, value_map& fields, const actor& actor, bool is_author,
                  const value_map& row) {
-  for (const auto& each : x.hidden) {
-    if (!is_hidden(x, each.first, actor, is_author, row)) continue;
-    const auto& name = x.fields[each.first].name;
+  for (const auto& each : table.hidden) {
+    if (!is_hidden(table, each.first, actor, is_author, row)) continue;
+    const auto& name = table.fields[each.first].name;
     std::erase_if(fields, [&](const auto& held) { return held.first == name; });
   }
 }
 
-bool sees_everything(const table& x, const actor& actor, const value_map& row) {
-  return may_read(x, actor, row) && std::ranges::all_of(x.hidden, [&](const auto& each) {
-           return covered(each.second, actor, row);
-         });
+bool sees_everything(const table& table, const actor& actor, const value_map& row) {
+  return may_read(table, actor, row)
+         && std::ranges::all_of(
+             table.hidden, [&](const auto& each) { return covered(each.second, actor, row); });
 }
 
-value_map owners_in(const table& x, std::span<const value> key) {
+value_map owners_in(const table& table, std::span<const value> key) {
   value_map owners;
-  for (std::size_t i = 0; i < std::min<std::size_t>(x.owner_fields, key.size()); ++i)
-    put(owners, x.fields[x.key[i]].name, key[i]);
+  for (std::size_t i = 0; i < std::min<std::size_t>(table.owner_fields, key.size()); ++i)
+    put(owners, table.fields[table.key[i]].name, key[i]);
   return owners;
 }
 
 void for_each_rights(
-    const contract& x,
+    const contract& declared,
     const std::function<void(const std::string& subject, const std::vector<grantee>&)>& visit) {
-  for (const auto& table : x.tables) {
+  for (const auto& table : declared.tables) {
     const auto subject = "table " + table.name;
     for (const auto* list :
          {&table.readers, &table.storers, &table.deleters, &table.erasers, &table.distributors})
@@ -197,7 +197,7 @@ void for_each_rights(
     for (const auto& each : table.encrypted)
       visit(subject, each.readers);
   }
-  for (const auto& action : x.actions)
+  for (const auto& action : declared.actions)
     visit("action " + action.name, action.may);
 }
 
@@ -216,8 +216,8 @@ bool contract::has_encrypted_fields() const {
 
 /// Whether a text is stored as it is given. A datetime is not: it is converted, so a text with
 /// another offset would name the same row.
-static bool is_plain_text(field_kind x) {
-  return x == field_kind::text || x == field_kind::one_of || x == field_kind::date;
+static bool is_plain_text(field_kind kind) {
+  return kind == field_kind::text || kind == field_kind::one_of || kind == field_kind::date;
 }
 
 bool are_comparable(field_kind a, field_kind b) {

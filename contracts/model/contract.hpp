@@ -104,7 +104,7 @@ using label = std::map<std::string, std::string>;
 using label_map = std::map<std::string, label, std::less<>>;
 
 enum class tier : std::uint8_t { level1, level2, level3, service };
-std::string_view to_string(tier x);
+std::string_view to_string(tier level);
 /// Nothing unless `name` is one of level1, level2, level3, service.
 std::optional<tier> tier_named(std::string_view name);
 
@@ -313,28 +313,28 @@ bool covers_author(const std::vector<grantee>& list, const actor& actor);
 
 /// Of these functions, only `may_read` also asks the account's scopes. For changes, the engine
 /// checks the scope before each step.
-bool may_read(const table& x, const actor& actor, const value_map& row = {});
-bool may_store(const table& x, const actor& actor, const value_map& row = {});
-bool may_delete(const table& x, const actor& actor, const value_map& row = {});
-bool may_distribute(const table& x, const actor& actor, const value_map& row = {});
-bool may_erase(const table& x, const actor& actor, const value_map& row = {});
-bool may_call(const action& x, const actor& actor, const value_map& arguments = {});
+bool may_read(const table& table, const actor& actor, const value_map& row = {});
+bool may_store(const table& table, const actor& actor, const value_map& row = {});
+bool may_delete(const table& table, const actor& actor, const value_map& row = {});
+bool may_distribute(const table& table, const actor& actor, const value_map& row = {});
+bool may_erase(const table& table, const actor& actor, const value_map& row = {});
+bool may_call(const action& action, const actor& actor, const value_map& arguments = {});
 
 /// `is_author`: `actor` created the row.
-bool is_hidden(const table& x, field_number field, const actor& actor, bool is_author,
+bool is_hidden(const table& table, field_number field, const actor& actor, bool is_author,
                const value_map& row = {});
 /// Removes hidden fields from `fields`.
-void hide_fields(const table& x, value_map& fields, const actor& actor, bool is_author,
+void hide_fields(const table& table, value_map& fields, const actor& actor, bool is_author,
                  const value_map& row = {});
 /// Whether `actor` may read such rows with all their fields.
-bool sees_everything(const table& x, const actor& actor, const value_map& row = {});
+bool sees_everything(const table& table, const actor& actor, const value_map& row = {});
 
 /// The values that decide rights, from the first values of a key.
-value_map owners_in(const table& x, std::span<const value> key);
+value_map owners_in(const table& table, std::span<const value> key);
 
 /// Calls `visit` with each list of rights, and with what it is about: "table orders".
 void for_each_rights(
-    const contract& x,
+    const contract& declared,
     const std::function<void(const std::string& subject, const std::vector<grantee>&)>& visit);
 
 /// A longer file would not fit into the operation that proposes it.

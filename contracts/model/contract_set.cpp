@@ -17,14 +17,14 @@ static const std::string* unknown_party(const mesh_facts& mesh, const grantee& g
   return is_unknown ? &grantee.name : nullptr;
 }
 
-static result<void> check_grantees(const mesh_facts& mesh, const contract& x) {
+static result<void> check_grantees(const mesh_facts& mesh, const contract& declared) {
   result<void> checked;
-  for_each_rights(x, [&](const std::string& subject, const std::vector<grantee>& list) {
+  for_each_rights(declared, [&](const std::string& subject, const std::vector<grantee>& list) {
     for (const auto& grantee : list)
       if (const auto* name = checked ? unknown_party(mesh, grantee) : nullptr)
-        checked = make_error(errc::bad_config, "contract " + x.name + " gives a right on "
-                                                   + subject + " to " + *name
-                                                   + ", which the mesh does not have");
+        checked = make_error(errc::bad_config, "contract " + declared.name
+                                                   + " gives a right on " + subject + " to "
+                                                   + *name + ", which the mesh does not have");
   });
   return checked;
 }

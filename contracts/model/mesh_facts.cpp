@@ -4,10 +4,10 @@
 
 namespace tallymesh::contracts {
 
-std::string_view to_string(node_role x) {
+std::string_view to_string(node_role role) {
   static constexpr std::string_view names[] = {"voter",    "leaving", "candidate", "invited",
                                                "observer", "retired", "none"};
-  return names[static_cast<std::size_t>(x)];
+  return names[static_cast<std::size_t>(role)];
 }
 
 bool is_party_name(std::string_view name) {
@@ -115,9 +115,9 @@ const account* mesh_facts::find_account(std::string_view account_at_party) const
   return home ? find_account(*home, account_at_party.substr(0, at)) : nullptr;
 }
 
-void mesh_facts::put_account(node_index home, std::string name, account x) {
+void mesh_facts::put_account(node_index home, std::string name, account content) {
   auto next = std::make_shared<account_map>(*parties.at(home).accounts);
-  next->insert_or_assign(std::move(name), std::move(x));
+  next->insert_or_assign(std::move(name), std::move(content));
   parties[home].accounts = std::move(next);
 }
 

@@ -65,7 +65,7 @@ enum class node_role : std::uint8_t {
   retired,
   none, ///< the party has never had a node
 };
-std::string_view to_string(node_role x);
+std::string_view to_string(node_role role);
 
 /// Whether a party can have this name. In lists of rights, "level1" or "anyone" mean others.
 bool is_party_name(std::string_view name);
@@ -161,7 +161,7 @@ struct mesh_facts {
   /// Takes a full name such as "clerk@hq".
   const account* find_account(std::string_view account_at_party) const;
   /// Adds an account, or replaces it.
-  void put_account(node_index home, std::string name, account x);
+  void put_account(node_index home, std::string name, account content);
 
   struct name_index {
     by_name<node_index> numbers;

@@ -4,9 +4,9 @@
 
 namespace tallymesh::contracts {
 
-std::string_view to_string(change_phase x) {
+std::string_view to_string(change_phase phase) {
   static constexpr std::string_view names[] = {"building", "finishing", "undoing"};
-  return names[static_cast<std::size_t>(x)];
+  return names[static_cast<std::size_t>(phase)];
 }
 
 bool table::enforces_constraint(std::size_t index) const {
@@ -35,75 +35,82 @@ bool table_change::has_other_entries(bytes_view key, change_place last) const {
 
 // --- comparing declarations
 
-/// Whether a value of `a` can be stored differently in `b`.
-static bool is_encoded_anew(const field& a, const field& b) {
-  return (b.kind == field_kind::decimal || b.has_canonical_text()
-          || a.kind == field_kind::long_decimal || a.is_float())
-         && (a.kind != b.kind || a.scale != b.scale);
+/// Whether a value of `before` can be stored differently in `after`.
+static bool is_encoded_anew(const field& before, const field& after) {
+  return (after.kind == field_kind::decimal || after.has_canonical_text()
+          || before.kind == field_kind::long_decimal || before.is_float())
+         && (before.kind != after.kind || before.scale != after.scale);
 }
 
-/// Whether every value of `a` is a value of `b`.
-static bool accepts_all_values(const field& a, const field& b) {
-  if (a.optional && !b.optional) return false;
-  if (a.is_encrypted != b.is_encrypted || a.scale != b.scale) return false;
-  if (a.kind == field_kind::one_of && b.kind == field_kind::one_of) {
-    const std::set<std::string_view> allowed(b.choices.begin(), b.choices.end());
-    return std::ranges::all_of(a.choices, [&](const auto& x) { return allowed.contains(x); });
+/// Whether every value of `before` is a value of `after`.
+static bool accepts_all_values(const field& before, const field& after) {
+  if (before.optional && !after.optional) return false;
+  if (before.is_encrypted != after.is_encrypted || before.scale != after.scale) return false;
+  if (before.kind == field_kind::one_of && after.kind == field_kind::one_of) {
+    const std::set<std::string_view> allowed(after.choices.begin(), after.choices.end());
+    return std::ranges::all_of(before.choices,
+                               [&](const auto& x) { return allowed.contains(x); });
   }
-  return a.kind == b.kind && b.min <= a.min && b.max >= a.max;
+  return before.kind == after.kind && after.min <= before.min && after.max >= before.max;
 }
 
-/// Whether `y` of `b` gets the values that another field has in `a`.
-static bool takes_over_values(const table& a, const table& b, const field& y) {
-  return std::ranges::any_of(b.renamed, [&](const auto& each) {
-    return each.second == y.name && a.find_field(each.first) != nullptr;
+/// Whether `new_field` of `after` gets the values that another field has in `before`.
+static bool takes_over_values(const table& before, const table& after, const field& new_field) {
+  return std::ranges::any_of(after.renamed, [&](const auto& each) {
+    return each.second == new_field.name && before.find_field(each.first) != nullptr;
   });
 }
 
 /// Whether these fields give the same keys in both tables.
-static bool has_same_keys(const table& a, const field_numbers& in_a, const table& b,
-                          const field_numbers& in_b) {
-  return std::ranges::equal(in_a, in_b, [&](field_number i, field_number k) {
-    const auto &x = a.fields[i], &y = b.fields[k];
-    return x.name == y.name && x.optional == y.optional && !is_encoded_anew(x, y)
-           && !takes_over_values(a, b, y);
+static bool has_same_keys(const table& before, const field_numbers& old_fields,
+                          const table& after, const field_numbers& new_fields) {
+  return std::ranges::equal(old_fields, new_fields, [&](field_number i, field_number k) {
+    const auto &old_field = before.fields[i], &new_field = after.fields[k];
+    return old_field.name == new_field.name && old_field.optional == new_field.optional
+           && !is_encoded_anew(old_field, new_field)
+           && !takes_over_values(before, after, new_field);
   });
 }
 
-static bool accepts_all_rows(const table& a, const table& b) {
-  const auto is_accepted = [&](const field& x) {
-    const auto* y = b.find_field(x.name);
-    return y != nullptr && accepts_all_values(x, *y);
+static bool accepts_all_rows(const table& before, const table& after) {
+  const auto is_accepted = [&](const field& old_field) {
+    const auto* new_field = after.find_field(old_field.name);
+    return new_field != nullptr && accepts_all_values(old_field, *new_field);
   };
-  const auto is_present = [&](const field& y) { return y.optional || a.find_field(y.name); };
-  return std::ranges::all_of(a.fields, is_accepted) && std::ranges::all_of(b.fields, is_present)
-         && has_same_keys(a, a.key, b, b.key);
+  const auto is_present = [&](const field& y) {
+    return y.optional || before.find_field(y.name);
+  };
+  return std::ranges::all_of(before.fields, is_accepted)
+         && std::ranges::all_of(after.fields, is_present)
+         && has_same_keys(before, before.key, after, after.key);
 }
 
-/// Whether `b` has a `unique`, a reference or a `check` that the rows of `a` have not passed.
-/// Equal slots mean the same index. A `check` without a digest counts as new.
-static bool has_new_constraints(const table& a, const table& b) {
+/// Whether `after` has a `unique`, a reference or a `check` that the rows of `before` have not
+/// passed. Equal slots mean the same index. A `check` without a digest counts as new.
+static bool has_new_constraints(const table& before, const table& after) {
   const auto was_unique = [&](std::uint8_t index) {
-    return std::ranges::any_of(a.unique, [&](auto i) { return a.slot(i) == b.slot(index); });
+    return std::ranges::any_of(before.unique,
+                               [&](auto i) { return before.slot(i) == after.slot(index); });
   };
-  const auto was_reference = [&](const reference& y) {
-    return std::ranges::any_of(a.references, [&](const reference& x) {
-      return x.table == y.table && a.slot(x.index) == b.slot(y.index);
+  const auto was_reference = [&](const reference& new_reference) {
+    return std::ranges::any_of(before.references, [&](const reference& old_reference) {
+      return old_reference.table == new_reference.table
+             && before.slot(old_reference.index) == after.slot(new_reference.index);
     });
   };
-  return !std::ranges::all_of(b.unique, was_unique)
-         || !std::ranges::all_of(b.references, was_reference)
-         || (b.has_check && (!b.check_code || a.check_code != b.check_code));
+  return !std::ranges::all_of(after.unique, was_unique)
+         || !std::ranges::all_of(after.references, was_reference)
+         || (after.has_check && (!after.check_code || before.check_code != after.check_code));
 }
 
-/// The indexes of `a` whose slots `b` does not use.
-static std::vector<std::uint8_t> indexes_only_in(const table& a, const table& b) {
+/// The indexes of `owner` whose slots `other` does not use.
+static std::vector<std::uint8_t> indexes_only_in(const table& owner, const table& other) {
   std::set<std::uint8_t> used;
-  for (std::size_t i = 0; i < b.indexes.size(); ++i)
-    used.insert(b.slot(i));
+  for (std::size_t i = 0; i < other.indexes.size(); ++i)
+    used.insert(other.slot(i));
   std::vector<std::uint8_t> found;
-  for (std::size_t i = 0; i < a.indexes.size(); ++i)
-    if (!used.contains(a.slot(i))) found.push_back(static_cast<std::uint8_t>(i));
+  for (std::size_t i = 0; i < owner.indexes.size(); ++i)
+    if (!used.contains(owner.slot(i))) found.push_back(static_cast<std::uint8_t>(i));
   return found;
 }
 
@@ -143,18 +150,20 @@ void assign_slots(const contract& before, contract& after) {
       assign_slots(*old, each, each.migrates_from == before.version);
 }
 
-/// Whether a row of `a` can get other names, values or encodings in `b`.
-static bool converts_rows(const table& a, const table& b) {
-  const auto is_converted = [&](const field& x) {
-    const auto* y = b.find_renamed(x.name);
-    return y != nullptr && (y->name != x.name || is_encoded_anew(x, *y));
+/// Whether a row of `before` can get other names, values or encodings in `after`.
+static bool converts_rows(const table& before, const table& after) {
+  const auto is_converted = [&](const field& old_field) {
+    const auto* new_field = after.find_renamed(old_field.name);
+    return new_field != nullptr
+           && (new_field->name != old_field.name || is_encoded_anew(old_field, *new_field));
   };
-  const auto gets_default = [&](const field& y) {
-    const auto* x = a.find_field(y.name);
-    return !y.optional && !y.default_value.is_null() && (x == nullptr || x->optional);
+  const auto gets_default = [&](const field& new_field) {
+    const auto* old_field = before.find_field(new_field.name);
+    return !new_field.optional && !new_field.default_value.is_null()
+           && (old_field == nullptr || old_field->optional);
   };
-  return std::ranges::any_of(a.fields, is_converted)
-         || std::ranges::any_of(b.fields, gets_default);
+  return std::ranges::any_of(before.fields, is_converted)
+         || std::ranges::any_of(after.fields, gets_default);
 }
 
 static table_plan plan_for(const table& before, const table& after, bool migrates) {

@@ -11,7 +11,7 @@ enum class change_phase : std::uint8_t {
   finishing, ///< the new one is in force; rows are rewritten, and old index entries removed
   undoing,   ///< the old one stays in force; new index entries are removed
 };
-std::string_view to_string(change_phase x);
+std::string_view to_string(change_phase phase);
 
 /// The work for the rows of one table.
 struct table_plan {

@@ -4,18 +4,18 @@
 
 namespace tallymesh::contracts {
 
-given_value::given_value(const value& x) {
-  if (const auto* text = x.as<std::string>())
+given_value::given_value(const value& content) {
+  if (const auto* text = content.as<std::string>())
     data_ = std::string_view(*text);
-  else if (const auto* number = x.as<std::int64_t>())
+  else if (const auto* number = content.as<std::int64_t>())
     data_ = *number;
-  else if (const auto* exact = x.as<decimal>())
+  else if (const auto* exact = content.as<decimal>())
     data_ = *exact;
-  else if (const auto* truth = x.as<bool>())
+  else if (const auto* truth = content.as<bool>())
     data_ = *truth;
-  else if (const auto* raw = x.as<bytes>())
+  else if (const auto* raw = content.as<bytes>())
     data_ = bytes_view(*raw);
-  else if (!x.is_null())
+  else if (!content.is_null())
     data_ = nested();
 }
 

@@ -21,7 +21,7 @@ public:
   given_value(const char* x) : data_(std::string_view(x)) {}
   given_value(bytes_view x) : data_(x) {}
   given_value(const bytes& x) : data_(bytes_view(x)) {}
-  given_value(const value& x);
+  given_value(const value& content);
   static given_value from_encoding(bytes_view encoded);
 
   bool is_null() const { return std::holds_alternative<std::monostate>(data_); }

@@ -7,7 +7,8 @@
 namespace tallymesh::contracts {
 
 /// For each index whose values change, the removed entry and then the added one.
-std::vector<index_change> index_changes(const table& x, const change& change);
-void append_index_changes(const table& x, const change& change, std::vector<index_change>& to);
+std::vector<index_change> index_changes(const table& table, const change& change);
+void append_index_changes(const table& table, const change& change,
+                          std::vector<index_change>& to);
 
 } // namespace tallymesh::contracts

@@ -198,8 +198,8 @@ void overlay::entries(std::string_view table, std::uint8_t slot, const key_range
 
 // --- writes
 
-static entry_place place_of(const index_change& x) {
-  return {to_bytes(ordered_part(x.index_key)), to_bytes(x.row_key)};
+static entry_place place_of(const index_change& changed) {
+  return {to_bytes(ordered_part(changed.index_key)), to_bytes(changed.row_key)};
 }
 
 /// The first read of an index builds it from the changes of all blocks in the overlay. From
@@ -219,10 +219,10 @@ overlay::index_entries& overlay::index_of(std::string_view table, std::uint8_t s
   return entries;
 }
 
-overlay::index_entries* overlay::built_index_of(const index_change& x) {
-  const auto table = tables_.find(x.table);
+overlay::index_entries* overlay::built_index_of(const index_change& changed) {
+  const auto table = tables_.find(changed.table);
   if (table == tables_.end()) return nullptr;
-  const auto index = table->second.indexes.find(x.index);
+  const auto index = table->second.indexes.find(changed.index);
   return index == table->second.indexes.end() ? nullptr : &index->second;
 }
 
@@ -241,10 +241,10 @@ std::size_t overlay::added_entry_bytes(std::size_t first, std::size_t overhead_b
   return size;
 }
 
-void overlay::forget_state(const index_change& x, bool is_oldest) {
-  auto* entries = built_index_of(x);
+void overlay::forget_state(const index_change& changed, bool is_oldest) {
+  auto* entries = built_index_of(changed);
   if (entries == nullptr) return;
-  const auto at = entries->find(place_of(x));
+  const auto at = entries->find(place_of(changed));
   TALLYMESH_INVARIANT(at != entries->end());
   auto& states = at->second;
   states.erase(is_oldest ? states.begin() : std::prev(states.end()));

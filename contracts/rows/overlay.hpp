@@ -169,9 +169,9 @@ private:
   table_rows& table_of(std::string_view name);
   index_entries& index_of(std::string_view table, std::uint8_t slot);
   /// Null if the index of this change was not read yet.
-  index_entries* built_index_of(const index_change& x);
+  index_entries* built_index_of(const index_change& changed);
   /// Drops the oldest or the newest state of the entry.
-  void forget_state(const index_change& x, bool is_oldest);
+  void forget_state(const index_change& changed, bool is_oldest);
   void drop(const place& at);
 
   by_name<table_rows> tables_;

@@ -26,8 +26,8 @@ void throw_exception_from_error(const refusal&, const boost::source_location& at
 
 // --- values
 
-static bool in_range(const field& x, std::int64_t size) {
-  return size >= x.min && size <= x.max;
+static bool in_range(const field& field, std::int64_t size) {
+  return size >= field.min && size <= field.max;
 }
 
 /// Counts UTF-8 characters: all bytes except continuation bytes (10xxxxxx), eight at a time.
@@ -45,11 +45,11 @@ static std::int64_t characters_in(std::string_view text) {
   return count;
 }
 
-static bool has_valid_length(const field& x, std::string_view text) {
+static bool has_valid_length(const field& field, std::string_view text) {
   const auto size = static_cast<std::int64_t>(text.size());
   // A character has one to four bytes, so most texts need no counting.
-  if (size <= x.max && (size + 3) / 4 >= x.min) return true;
-  return in_range(x, characters_in(text));
+  if (size <= field.max && (size + 3) / 4 >= field.min) return true;
+  return in_range(field, characters_in(text));
 }
 
 static bool looks_like_number(std::string_view text) {
@@ -61,54 +61,57 @@ static bool looks_like_number(std::string_view text) {
 }
 
 /// The same number with another scale, if that is possible without rounding.
-static std::optional<decimal> rescale(decimal x, std::uint8_t scale) {
-  for (; x.scale < scale; ++x.scale)
-    if (__builtin_mul_overflow(x.units, std::int64_t{10}, &x.units)) return std::nullopt;
-  for (; x.scale > scale; --x.scale) {
-    if (x.units % 10 != 0) return std::nullopt;
-    x.units /= 10;
+static std::optional<decimal> rescale(decimal number, std::uint8_t scale) {
+  for (; number.scale < scale; ++number.scale)
+    if (__builtin_mul_overflow(number.units, std::int64_t{10}, &number.units))
+      return std::nullopt;
+  for (; number.scale > scale; --number.scale) {
+    if (number.units % 10 != 0) return std::nullopt;
+    number.units /= 10;
   }
-  return x;
+  return number;
 }
 
 /// Returns units of the field's scale.
-static result<std::int64_t, refusal> convert_decimal(const field& x, const given_value& input) {
+static result<std::int64_t, refusal> convert_decimal(const field& field,
+                                                     const given_value& input) {
   std::optional<decimal> number;
   if (const auto* exact = input.as<decimal>())
-    number = rescale(*exact, x.scale);
+    number = rescale(*exact, field.scale);
   else if (const auto* whole = input.as<std::int64_t>())
-    number = rescale({*whole, 0}, x.scale);
+    number = rescale({*whole, 0}, field.scale);
   else if (const auto* text = input.as<std::string_view>(); text && looks_like_number(*text))
-    number = decimal::from_text(*text, x.scale);
+    number = decimal::from_text(*text, field.scale);
   else
-    return refuse(outcome::wrong_type, x.name);
-  if (!number || !in_range(x, number->units)) return refuse(outcome::out_of_range, x.name);
+    return refuse(outcome::wrong_type, field.name);
+  if (!number || !in_range(field, number->units))
+    return refuse(outcome::out_of_range, field.name);
   return number->units;
 }
 
-static result<value, refusal> convert_to_text(const field& x, const given_value& input) {
-  const bool is_number = x.is_float() || x.kind == field_kind::long_decimal;
+static result<value, refusal> convert_to_text(const field& field, const given_value& input) {
+  const bool is_number = field.is_float() || field.kind == field_kind::long_decimal;
   std::string digits;
   if (const auto* exact = input.as<decimal>(); exact && is_number) digits = exact->to_text();
   if (const auto* whole = input.as<std::int64_t>(); whole && is_number)
     digits = std::to_string(*whole);
   const auto* given = input.as<std::string_view>();
   const std::string_view text = given ? *given : digits;
-  if (auto canonical = canonical_text(x, text)) return value(std::move(*canonical));
+  if (auto canonical = canonical_text(field, text)) return value(std::move(*canonical));
   return refuse(is_number && looks_like_number(text) ? outcome::out_of_range
                                                      : outcome::wrong_type,
-                x.name);
+                field.name);
 }
 
 /// Whether a value can be given in several forms, which are stored as one.
-static bool is_converted(const field& x) {
-  return x.kind == field_kind::decimal || x.has_canonical_text();
+static bool is_converted(const field& field) {
+  return field.kind == field_kind::decimal || field.has_canonical_text();
 }
 
-static result<value, refusal> converted_value(const field& x, const given_value& input) {
-  if (x.has_canonical_text()) return convert_to_text(x, input);
-  TALLYMESH_TRY(const auto units, convert_decimal(x, input));
-  return value(decimal{units, x.scale});
+static result<value, refusal> converted_value(const field& field, const given_value& input) {
+  if (field.has_canonical_text()) return convert_to_text(field, input);
+  TALLYMESH_TRY(const auto units, convert_decimal(field, input));
+  return value(decimal{units, field.scale});
 }
 
 /// Refuses a value that does not fit the field. Not for fields that convert their
@@ -151,36 +154,37 @@ static result<void, refusal> check_fit(const field& field, const given_value& in
   return refuse(outcome::wrong_type, field.name);
 }
 
-result<void, refusal> convert_in_place(const field& x, value& given) {
-  if (!is_converted(x)) return check_fit(x, given);
-  TALLYMESH_TRY(given, converted_value(x, given));
+result<void, refusal> convert_in_place(const field& field, value& given) {
+  if (!is_converted(field)) return check_fit(field, given);
+  TALLYMESH_TRY(given, converted_value(field, given));
   return {};
 }
 
-result<value, refusal> convert(const field& x, const value& given) {
+result<value, refusal> convert(const field& field, const value& given) {
   auto converted = given;
-  TALLYMESH_CHECK(convert_in_place(x, converted));
+  TALLYMESH_CHECK(convert_in_place(field, converted));
   return converted;
 }
 
-field addend_of(const field& x) {
-  const bool is_long = x.kind == field_kind::long_decimal;
-  return {.name = x.name,
-          .kind = x.kind,
-          .scale = x.scale,
+field addend_of(const field& field) {
+  const bool is_long = field.kind == field_kind::long_decimal;
+  return {.name = field.name,
+          .kind = field.kind,
+          .scale = field.scale,
           .min = is_long ? 0 : INT64_MIN,
           .max = is_long ? max_long_digits : INT64_MAX};
 }
 
-std::optional<value> sum_of(const field& x, const value& left, const value& right, int sign) {
+std::optional<value> sum_of(const field& field, const value& left, const value& right,
+                            int sign) {
   const auto units_of = [&](const value& number) {
-    return number.is_null() ? 0 : units_from_text(number.to_text(), x.scale);
+    return number.is_null() ? 0 : units_from_text(number.to_text(), field.scale);
   };
   const auto first = units_of(left), second = units_of(right);
   int128 units = 0;
   if (!first || !second || __builtin_add_overflow(*first, sign * *second, &units))
     return std::nullopt;
-  auto sum = value_from_text(addend_of(x), units_text(units, x.scale));
+  auto sum = value_from_text(addend_of(field), units_text(units, field.scale));
   return sum ? std::optional(std::move(*sum)) : std::nullopt;
 }
 
@@ -197,18 +201,18 @@ void rename_fields(const name_map& new_names, value_map& row) {
   }
 }
 
-std::size_t max_content_bytes(const field& x) {
+std::size_t max_content_bytes(const field& field) {
   constexpr std::size_t uuid_bytes = 36;
-  switch (x.kind) {
+  switch (field.kind) {
   case field_kind::text:
   case field_kind::json:
-    return 4 * static_cast<std::size_t>(x.max);
+    return 4 * static_cast<std::size_t>(field.max);
   case field_kind::bytes:
-    return static_cast<std::size_t>(x.max);
+    return static_cast<std::size_t>(field.max);
   case field_kind::one_of:
     return limits::max_name_bytes;
   case field_kind::long_decimal:
-    return static_cast<std::size_t>(x.max) + 3; // "-0."
+    return static_cast<std::size_t>(field.max) + 3; // "-0."
   case field_kind::uuid:
     return uuid_bytes;
   default:
@@ -216,23 +220,23 @@ std::size_t max_content_bytes(const field& x) {
   }
 }
 
-bool is_ciphertext_size(const field& x, std::size_t size_bytes) {
+bool is_ciphertext_size(const field& field, std::size_t size_bytes) {
   return size_bytes > ciphertext_overhead_bytes
          && (size_bytes - ciphertext_overhead_bytes) % padding_bytes == 0
-         && size_bytes <= ciphertext_overhead_bytes + max_content_bytes(x) + padding_bytes;
+         && size_bytes <= ciphertext_overhead_bytes + max_content_bytes(field) + padding_bytes;
 }
 
 /// Only the length of a ciphertext can be checked. Most nodes have no key for it, and all must
 /// get the same result.
-static result<void, refusal> check_ciphertext(const field& x, const given_value& input) {
+static result<void, refusal> check_ciphertext(const field& field, const given_value& input) {
   const auto* raw = input.as<bytes_view>();
-  if (raw != nullptr && is_ciphertext_size(x, raw->size())) return {};
-  return refuse(outcome::wrong_type, x.name);
+  if (raw != nullptr && is_ciphertext_size(field, raw->size())) return {};
+  return refuse(outcome::wrong_type, field.name);
 }
 
-result<value, refusal> convert_stored(const field& x, const value& given) {
-  if (!x.is_encrypted) return convert(x, given);
-  TALLYMESH_CHECK(check_ciphertext(x, given));
+result<value, refusal> convert_stored(const field& field, const value& given) {
+  if (!field.is_encrypted) return convert(field, given);
+  TALLYMESH_CHECK(check_ciphertext(field, given));
   return given;
 }
 
@@ -256,15 +260,15 @@ static std::optional<value> read_text(const field& field, std::string_view text)
   }
 }
 
-result<value> value_from_text(const field& x, std::string_view text) {
-  if (text.empty() && x.takes_blank_as_null()) return value();
-  const auto given = read_text(x, text);
-  auto converted =
-      given ? convert(x, *given) : result<value, refusal>(refuse(outcome::wrong_type, x.name));
+result<value> value_from_text(const field& field, std::string_view text) {
+  if (text.empty() && field.takes_blank_as_null()) return value();
+  const auto given = read_text(field, text);
+  auto converted = given ? convert(field, *given)
+                         : result<value, refusal>(refuse(outcome::wrong_type, field.name));
   if (converted) return std::move(*converted);
-  auto message = "field " + x.name + " must be " + x.type_text();
-  if (x.kind >= field_kind::date && x.kind <= field_kind::local_datetime)
-    message += ": " + date_fault(x.kind, text);
+  auto message = "field " + field.name + " must be " + field.type_text();
+  if (field.kind >= field_kind::date && field.kind <= field_kind::local_datetime)
+    message += ": " + date_fault(field.kind, text);
   return make_error(errc::malformed, std::move(message));
 }
 
@@ -305,8 +309,8 @@ public:
   explicit row_writer(std::uint8_t* at) : at_(at) {}
 
   template <class T>
-  void integer(T x) {
-    write_little_endian(at_, x);
+  void integer(T number) {
+    write_little_endian(at_, number);
     at_ += sizeof(T);
   }
   void raw(bytes_view part) { at_ = std::copy(part.begin(), part.end(), at_); }
@@ -318,22 +322,22 @@ public:
   void kind() {
     integer(static_cast<std::uint8_t>(value_kind<T>));
   }
-  void scalar(const given_value& x) {
-    if (const auto* text = x.as<std::string_view>())
+  void scalar(const given_value& input) {
+    if (const auto* text = input.as<std::string_view>())
       kind<std::string>(), with_size(as_bytes(*text));
-    else if (const auto* number = x.as<std::int64_t>())
+    else if (const auto* number = input.as<std::int64_t>())
       kind<std::int64_t>(), integer(static_cast<std::uint64_t>(*number));
-    else if (const auto* flag = x.as<bool>())
+    else if (const auto* flag = input.as<bool>())
       kind<bool>(), integer(static_cast<std::uint8_t>(*flag));
-    else if (const auto* content = x.as<bytes_view>())
+    else if (const auto* content = input.as<bytes_view>())
       kind<bytes>(), with_size(*content);
     else
       TALLYMESH_INVARIANT(!"no field has this type");
   }
-  void exact(decimal x) {
+  void exact(decimal number) {
     kind<decimal>();
-    integer(static_cast<std::uint64_t>(x.units));
-    integer(x.scale);
+    integer(static_cast<std::uint64_t>(number.units));
+    integer(number.scale);
   }
   void given(const row_merge::forms& form, const field& declared) {
     if (form.origin != row_merge::source::converted)
@@ -348,10 +352,10 @@ private:
   std::uint8_t* at_;
 };
 
-std::size_t encoded_bytes_of(const given_value& x) {
-  if (const auto* text = x.as<std::string_view>()) return 1 + 4 + text->size();
-  if (const auto* content = x.as<bytes_view>()) return 1 + 4 + content->size();
-  return x.as<bool>() != nullptr ? 1 + 1 : 1 + 8;
+std::size_t encoded_bytes_of(const given_value& input) {
+  if (const auto* text = input.as<std::string_view>()) return 1 + 4 + text->size();
+  if (const auto* content = input.as<bytes_view>()) return 1 + 4 + content->size();
+  return input.as<bool>() != nullptr ? 1 + 1 : 1 + 8;
 }
 constexpr std::size_t encoded_decimal_bytes = 1 + 8 + 1;
 
@@ -484,11 +488,11 @@ result<void, refusal> row_merge::apply(given_row input,
   return {};
 }
 
-result<shared_bytes, refusal> merge(const table& x, const value_map& given,
+result<shared_bytes, refusal> merge(const table& table, const value_map& given,
                                     const std::optional<shared_bytes>& before) {
   const given_fields row(given);
-  if (!in_order(row)) return refuse(outcome::malformed_arguments, x.name);
-  row_merge merge(x);
+  if (!in_order(row)) return refuse(outcome::malformed_arguments, table.name);
+  row_merge merge(table);
   TALLYMESH_CHECK(merge.apply(row, before));
   return merge.take();
 }
@@ -510,9 +514,9 @@ static void append(key_in_making& out, bytes_view raw) {
 
 static bytes finished(const key_in_making& x) { return to_bytes({x.data(), x.size()}); }
 
-static void put_ordered(key_in_making& out, std::int64_t x) {
+static void put_ordered(key_in_making& out, std::int64_t number) {
   const auto shifted =
-      static_cast<std::uint64_t>(x) ^ (std::uint64_t{1} << 63); // negative below positive
+      static_cast<std::uint64_t>(number) ^ (std::uint64_t{1} << 63); // negative below positive
   std::uint8_t part[8];
   for (std::size_t i = 0; i < 8; ++i)
     part[i] = static_cast<std::uint8_t>(shifted >> 8 * (7 - i));
@@ -574,60 +578,60 @@ static void put_value(key_in_making& out, const field& field, const given_value&
     TALLYMESH_INVARIANT(!"a list or map in a key");
 }
 
-bytes encode_key(const table& x, std::span<const field_number> fields,
+bytes encode_key(const table& table, std::span<const field_number> fields,
                  std::span<const value> values) {
   TALLYMESH_INVARIANT(values.size() <= fields.size());
   key_in_making out;
   for (std::size_t i = 0; i < values.size(); ++i)
-    put_value(out, x.fields[fields[i]], values[i]);
+    put_value(out, table.fields[fields[i]], values[i]);
   return finished(out);
 }
 
-static result<void, refusal> put_converted(key_in_making& out, const field& x,
+static result<void, refusal> put_converted(key_in_making& out, const field& field,
                                            const given_value& input) {
-  if (input.is_null()) return refuse(outcome::missing_field, x.name);
-  if (is_converted(x)) {
-    TALLYMESH_TRY(const auto converted, converted_value(x, input));
-    put_value(out, x, converted);
+  if (input.is_null()) return refuse(outcome::missing_field, field.name);
+  if (is_converted(field)) {
+    TALLYMESH_TRY(const auto converted, converted_value(field, input));
+    put_value(out, field, converted);
     return {};
   }
-  TALLYMESH_CHECK(check_fit(x, input));
-  put_value(out, x, input);
+  TALLYMESH_CHECK(check_fit(field, input));
+  put_value(out, field, input);
   return {};
 }
 
 /// `given(i)` returns the value of the i-th field of the key.
 template <class F>
-static result<bytes, refusal> make_key(const table& x, F given) {
+static result<bytes, refusal> make_key(const table& table, F given) {
   key_in_making key;
-  for (std::size_t i = 0; i < x.key.size(); ++i) {
-    TALLYMESH_CHECK(put_converted(key, x.fields[x.key[i]], given(i)));
+  for (std::size_t i = 0; i < table.key.size(); ++i) {
+    TALLYMESH_CHECK(put_converted(key, table.fields[table.key[i]], given(i)));
   }
-  if (key.size() > limits::max_row_key_bytes) return refuse(outcome::key_too_long, x.name);
+  if (key.size() > limits::max_row_key_bytes) return refuse(outcome::key_too_long, table.name);
   return finished(key);
 }
 
-result<bytes, refusal> key_of(const table& x, given_row row) {
-  return make_key(x, [&](std::size_t i) {
-    const auto* given = find_given(row, x.fields[x.key[i]].name);
+result<bytes, refusal> key_of(const table& table, given_row row) {
+  return make_key(table, [&](std::size_t i) {
+    const auto* given = find_given(row, table.fields[table.key[i]].name);
     return given == nullptr ? given_value() : *given;
   });
 }
 
-result<bytes, refusal> key_of(const table& x, const value_map& row) {
+result<bytes, refusal> key_of(const table& table, const value_map& row) {
   const given_fields given(row);
-  if (!in_order(given)) return refuse(outcome::malformed_arguments, x.name);
-  return key_of(x, given_row(given));
+  if (!in_order(given)) return refuse(outcome::malformed_arguments, table.name);
+  return key_of(table, given_row(given));
 }
 
-result<bytes, refusal> key_of(const table& x, std::span<const value> values) {
-  if (values.size() != x.key.size()) return refuse(outcome::malformed_arguments, "key");
-  return make_key(x, [&](std::size_t i) -> given_value { return values[i]; });
+result<bytes, refusal> key_of(const table& table, std::span<const value> values) {
+  if (values.size() != table.key.size()) return refuse(outcome::malformed_arguments, "key");
+  return make_key(table, [&](std::size_t i) -> given_value { return values[i]; });
 }
 
-result<bytes, refusal> key_of(const table& x, std::initializer_list<given_value> values) {
-  if (values.size() != x.key.size()) return refuse(outcome::malformed_arguments, "key");
-  return make_key(x, [&](std::size_t i) { return values.begin()[i]; });
+result<bytes, refusal> key_of(const table& table, std::initializer_list<given_value> values) {
+  if (values.size() != table.key.size()) return refuse(outcome::malformed_arguments, "key");
+  return make_key(table, [&](std::size_t i) { return values.begin()[i]; });
 }
 
 /// Like `put_value`, but from the row's encoding; empty if the field is missing.
@@ -652,32 +656,33 @@ static void put_encoded(key_in_making& out, const field& field, bytes_view encod
 
 /// `encoded(number)` returns the row's encoded value of a field.
 template <class F>
-static short_bytes make_index_key(const table& x, std::span<const field_number> index,
+static short_bytes make_index_key(const table& table, std::span<const field_number> index,
                                   F encoded) {
   key_in_making key;
   for (const auto number : index)
-    put_encoded(key, x.fields[number], encoded(number));
+    put_encoded(key, table.fields[number], encoded(number));
   return bytes_view(key.data(), key.size());
 }
 
-bytes index_key(const table& x, std::span<const field_number> index, const row_view& row) {
+bytes index_key(const table& table, std::span<const field_number> index, const row_view& row) {
   return to_bytes(make_index_key(
-      x, index, [&](field_number number) { return row.find(x.fields[number].name); }));
+      table, index, [&](field_number number) { return row.find(table.fields[number].name); }));
 }
 
 /// The maximum size of a field in a key. Escaping doubles bytes.
-static std::size_t widest_key_bytes(const field& x) {
-  if (x.kind == field_kind::long_decimal) return 17;
-  if (x.is_exact_number() || x.is_float() || x.kind == field_kind::boolean) return 9;
-  return max_content_bytes(x)
-             * (x.kind == field_kind::bytes || x.kind == field_kind::one_of ? 2 : 1)
+static std::size_t widest_key_bytes(const field& field) {
+  if (field.kind == field_kind::long_decimal) return 17;
+  if (field.is_exact_number() || field.is_float() || field.kind == field_kind::boolean)
+    return 9;
+  return max_content_bytes(field)
+             * (field.kind == field_kind::bytes || field.kind == field_kind::one_of ? 2 : 1)
          + 2;
 }
 
-bool is_wide_index(const table& x, std::span<const field_number> index) {
+bool is_wide_index(const table& table, std::span<const field_number> index) {
   std::size_t size = 0;
   for (const auto number : index)
-    size += widest_key_bytes(x.fields[number]);
+    size += widest_key_bytes(table.fields[number]);
   return size > limits::max_ordered_index_key_bytes;
 }
 
@@ -792,43 +797,44 @@ static std::optional<value> take_key_value(const field& field, bytes_view& raw) 
   return std::nullopt;
 }
 
-result<value_list> decode_key(const table& x, std::span<const field_number> fields,
+result<value_list> decode_key(const table& table, std::span<const field_number> fields,
                               bytes_view raw) {
   value_list values;
   for (const auto number : fields) {
-    auto taken = take_key_value(x.fields[number], raw);
-    if (!taken) return make_error(errc::malformed, "these bytes are no key of " + x.full_name);
+    auto taken = take_key_value(table.fields[number], raw);
+    if (!taken)
+      return make_error(errc::malformed, "these bytes are no key of " + table.full_name);
     values.push_back(std::move(*taken));
   }
   if (!raw.empty())
-    return make_error(errc::malformed, "a key of " + x.full_name + " with bytes left over");
+    return make_error(errc::malformed, "a key of " + table.full_name + " with bytes left over");
   return values;
 }
 
-value_map owners_in(const table& x, bytes_view key) {
-  if (x.owner_fields == 0) return {};
-  const auto values = decode_key(x, x.key, key);
-  return values ? owners_in(x, *values) : value_map();
+value_map owners_in(const table& table, bytes_view key) {
+  if (table.owner_fields == 0) return {};
+  const auto values = decode_key(table, table.key, key);
+  return values ? owners_in(table, *values) : value_map();
 }
 
-static std::string names_of(const table& x, std::span<const field_number> fields) {
+static std::string names_of(const table& table, std::span<const field_number> fields) {
   std::string text;
   for (const auto number : fields)
-    text += (text.empty() ? "" : ", ") + x.fields[number].name;
+    text += (text.empty() ? "" : ", ") + table.fields[number].name;
   return text;
 }
 
-result<bytes> key_from_text(const table& x, std::span<const field_number> fields,
+result<bytes> key_from_text(const table& table, std::span<const field_number> fields,
                             std::span<const std::string> texts) {
   if (texts.size() > fields.size())
-    return make_error(errc::malformed,
-                      "too many values: give " + names_of(x, fields) + " of " + x.full_name);
+    return make_error(errc::malformed, "too many values: give " + names_of(table, fields)
+                                           + " of " + table.full_name);
   value_list values;
   for (std::size_t i = 0; i < texts.size(); ++i) {
-    TALLYMESH_TRY(auto read, value_from_text(x.fields[fields[i]], texts[i]));
+    TALLYMESH_TRY(auto read, value_from_text(table.fields[fields[i]], texts[i]));
     values.push_back(std::move(read));
   }
-  return encode_key(x, fields, values);
+  return encode_key(table, fields, values);
 }
 
 } // namespace tallymesh::contracts

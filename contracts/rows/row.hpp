@@ -28,35 +28,35 @@ struct refusal {
 
 /// Converts a value to the field's type: an int64 or a text can become a decimal, and
 /// other values get their canonical text. Refusals: wrong_type, out_of_range.
-result<value, refusal> convert(const field& x, const value& given);
+result<value, refusal> convert(const field& field, const value& given);
 /// `given` stays as it is if it is refused.
-result<void, refusal> convert_in_place(const field& x, value& given);
+result<void, refusal> convert_in_place(const field& field, value& given);
 
 /// The same for what an operation on the chain gives: an encrypted field takes a ciphertext.
-result<value, refusal> convert_stored(const field& x, const value& given);
+result<value, refusal> convert_stored(const field& field, const value& given);
 
 /// The type of what a store adds to the field: the same without limits.
-field addend_of(const field& x);
+field addend_of(const field& field);
 
-/// `left` plus `sign` times `right`, as a value of addend_of(x). Null counts as 0. Nothing if
-/// that does not fit, or one of them is no such number.
-std::optional<value> sum_of(const field& x, const value& left, const value& right,
+/// `left` plus `sign` times `right`, as a value of addend_of(field). Null counts as 0. Nothing
+/// if that does not fit, or one of them is no such number.
+std::optional<value> sum_of(const field& field, const value& left, const value& right,
                             int sign = 1);
 
 /// Gives the fields of a row their new names, unless the row has such a field too.
 void rename_fields(const name_map& new_names, value_map& row);
 
 /// The length of the longest text of a value, or of its bytes.
-std::size_t max_content_bytes(const field& x);
+std::size_t max_content_bytes(const field& field);
 
 /// A ciphertext has this overhead, and its value with 1 to `padding_bytes` of padding.
 constexpr std::size_t ciphertext_overhead_bytes = 80, padding_bytes = 32;
 /// Whether the ciphertext of a value of this type can have this length (encryption.md).
-bool is_ciphertext_size(const field& x, std::size_t size_bytes);
+bool is_ciphertext_size(const field& field, std::size_t size_bytes);
 
 /// Parses a value from a URL, a command line or a CSV cell: bool as true or false, bytes as
 /// hexadecimal. For an optional field, empty text is null. Errors: malformed.
-result<value> value_from_text(const field& x, std::string_view text);
+result<value> value_from_text(const field& field, std::string_view text);
 
 using moved_entries = boost::container::small_vector<index_change, 4>;
 
@@ -68,8 +68,8 @@ using moved_entries = boost::container::small_vector<index_change, 4>;
 /// ones.
 class row_merge {
 public:
-  /// `x` must outlive this object.
-  explicit row_merge(const table& x) : table_(x) {}
+  /// `table` must outlive this object.
+  explicit row_merge(const table& table) : table_(table) {}
   row_merge(const row_merge&) = delete;
   row_merge& operator=(const row_merge&) = delete;
 
@@ -114,38 +114,38 @@ private:
 };
 
 /// Returns only the encoded row. Also refuses unsorted names (malformed_arguments).
-result<shared_bytes, refusal> merge(const table& x, const value_map& given,
+result<shared_bytes, refusal> merge(const table& table, const value_map& given,
                                     const std::optional<shared_bytes>& before);
 
 /// The encoded key of a row. Refusals: missing_field, wrong_type, out_of_range, key_too_long.
-result<bytes, refusal> key_of(const table& x, given_row row);
+result<bytes, refusal> key_of(const table& table, given_row row);
 /// Also refuses unsorted names (malformed_arguments).
-result<bytes, refusal> key_of(const table& x, const value_map& row);
+result<bytes, refusal> key_of(const table& table, const value_map& row);
 /// From the key's values in declared order. Also refuses a wrong number of values
 /// (malformed_arguments).
-result<bytes, refusal> key_of(const table& x, std::span<const value> values);
-result<bytes, refusal> key_of(const table& x, std::initializer_list<given_value> values);
+result<bytes, refusal> key_of(const table& table, std::span<const value> values);
+result<bytes, refusal> key_of(const table& table, std::initializer_list<given_value> values);
 
 // --- ordered encoding: the bytes sort like the values
 
 /// Encodes values of the first of `fields`: all for a key, fewer for a prefix. The values must
 /// come from `convert`; null only for optional fields.
-bytes encode_key(const table& x, std::span<const field_number> fields,
+bytes encode_key(const table& table, std::span<const field_number> fields,
                  std::span<const value> values);
 /// Whether a key of this index can be too long, so that its row is refused.
-bool is_wide_index(const table& x, std::span<const field_number> index);
+bool is_wide_index(const table& table, std::span<const field_number> index);
 
 /// The index key of a stored row. Missing optional fields sort first.
-bytes index_key(const table& x, std::span<const field_number> index, const row_view& row);
+bytes index_key(const table& table, std::span<const field_number> index, const row_view& row);
 /// Errors: malformed.
-result<value_list> decode_key(const table& x, std::span<const field_number> fields,
+result<value_list> decode_key(const table& table, std::span<const field_number> fields,
                               bytes_view raw);
 
 /// The values of an encoded key that decide rights. None if it is no key of the table.
-value_map owners_in(const table& x, bytes_view key);
+value_map owners_in(const table& table, bytes_view key);
 
 /// Parses a key or a prefix of one from texts in a URL. Errors: malformed.
-result<bytes> key_from_text(const table& x, std::span<const field_number> fields,
+result<bytes> key_from_text(const table& table, std::span<const field_number> fields,
                             std::span<const std::string> texts);
 
 /// Splits a key such as "2026,17" at commas; "\\," is a comma inside a part. Returns only the

@@ -36,9 +36,9 @@ result<value_map, refusal> row_of(transaction& tx, const std::string& node) {
 
 /// For fields that mesh_facts does not have. Null removes the field.
 result<void, refusal> set_field(transaction& tx, const std::string& node, const char* field,
-                                value x) {
+                                value content) {
   auto row = make_row({{"name", node}});
-  put(row, field, std::move(x));
+  put(row, field, std::move(content));
   return tx.put(members_table, row);
 }
 
@@ -156,40 +156,40 @@ result<void, refusal> add_node(transaction& tx, mesh_facts mesh, const value_map
 
 result<void, refusal> remove_node(transaction& tx, mesh_facts mesh,
                                   const value_map& arguments) {
-  TALLYMESH_TRY(const auto x, subject_of(mesh, arguments));
-  if (x->role == node_role::leaving) return refused("already_leaving");
-  const bool in_next_voter_set = x->votes() || x->offered;
-  x->role = x->votes() ? node_role::leaving : node_role::retired;
-  x->offered.reset();
+  TALLYMESH_TRY(const auto node, subject_of(mesh, arguments));
+  if (node->role == node_role::leaving) return refused("already_leaving");
+  const bool in_next_voter_set = node->votes() || node->offered;
+  node->role = node->votes() ? node_role::leaving : node_role::retired;
+  node->offered.reset();
   if (in_next_voter_set) {
     if (count(mesh, node_role::leaving) > 0 && projected(mesh, false).voters() < min_voters)
       return refused("too_few_voters"); // S19.3
     TALLYMESH_CHECK(clear_needless_offers(tx, mesh));
   }
   if (find(arguments, "force")) return set_mesh(tx, std::move(mesh));
-  const auto number = mesh.index_of(x->name);
+  const auto number = mesh.index_of(node->name);
   if (std::ranges::count(mesh.parties, number, &member::host) > 0)
     return refused("hosts_parties");
   // If its node has never started, a hosted party stays where it is.
-  if (!x->host) TALLYMESH_CHECK(check_money(tx, {&x->name, 1}, mesh));
+  if (!node->host) TALLYMESH_CHECK(check_money(tx, {&node->name, 1}, mesh));
   return set_mesh(tx, std::move(mesh));
 }
 
 result<void, refusal> keep_node(transaction& tx, mesh_facts mesh, const value_map& arguments) {
-  TALLYMESH_TRY(const auto x, subject_of(mesh, arguments));
-  if (x->role != node_role::leaving) return refused("not_leaving");
-  x->role = node_role::voter;
+  TALLYMESH_TRY(const auto node, subject_of(mesh, arguments));
+  if (node->role != node_role::leaving) return refused("not_leaving");
+  node->role = node_role::voter;
   TALLYMESH_CHECK(clear_needless_offers(tx, mesh));
   return set_mesh(tx, std::move(mesh));
 }
 
 result<void, refusal> rekey_node(transaction& tx, mesh_facts mesh, const value_map& arguments) {
-  TALLYMESH_TRY(const auto x, subject_of(mesh, arguments));
-  TALLYMESH_TRY(x->link_key, unused_key(mesh, arguments, "link_key"));
-  if (find(arguments, "address")) x->address = text_in(arguments, "address");
-  x->offered.reset(); // it may be a thief's
-  const bool has_vote_key = x->votes();
-  x->rekeyed_epoch = mesh.newest.epoch;
+  TALLYMESH_TRY(const auto node, subject_of(mesh, arguments));
+  TALLYMESH_TRY(node->link_key, unused_key(mesh, arguments, "link_key"));
+  if (find(arguments, "address")) node->address = text_in(arguments, "address");
+  node->offered.reset(); // it may be a thief's
+  const bool has_vote_key = node->votes();
+  node->rekeyed_epoch = mesh.newest.epoch;
   TALLYMESH_CHECK(set_mesh(tx, std::move(mesh)));
   const auto& name = text_in(arguments, "name");
   if (!has_vote_key) return {};
@@ -199,9 +199,9 @@ result<void, refusal> rekey_node(transaction& tx, mesh_facts mesh, const value_m
 }
 
 result<void, refusal> move_node(transaction& tx, mesh_facts mesh, const value_map& arguments) {
-  TALLYMESH_TRY(const auto x, subject_of(mesh, arguments));
-  if (x->address == text_in(arguments, "address")) return refused("same_address");
-  x->address = text_in(arguments, "address");
+  TALLYMESH_TRY(const auto node, subject_of(mesh, arguments));
+  if (node->address == text_in(arguments, "address")) return refused("same_address");
+  node->address = text_in(arguments, "address");
   return set_mesh(tx, std::move(mesh));
 }
 

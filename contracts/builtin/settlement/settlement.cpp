@@ -11,12 +11,12 @@ namespace tallymesh::contracts::settlement {
 // --- arguments of ctx.settle
 
 static const field& amount_field() {
-  static const field x{.name = "amount",
-                       .kind = field_kind::decimal,
-                       .scale = amount_scale,
-                       .min = std::numeric_limits<std::int64_t>::min(),
-                       .max = std::numeric_limits<std::int64_t>::max()};
-  return x;
+  static const field amount_type{.name = "amount",
+                                 .kind = field_kind::decimal,
+                                 .scale = amount_scale,
+                                 .min = std::numeric_limits<std::int64_t>::min(),
+                                 .max = std::numeric_limits<std::int64_t>::max()};
+  return amount_type;
 }
 
 result<transfer, refusal> transfer_from(const value_map& params,
@@ -91,7 +91,7 @@ static result<value_map, refusal> entry_named(transaction& tx, const std::string
 }
 
 static result<settled_row, refusal> row_to_settle(transaction& tx, const transfer& transfer,
-                                                  const currency& in) {
+                                                  const currency& currency) {
   if (transfer.table.empty()) return settled_row{};
   const auto* where = tx.rules().find_table(transfer.table);
   if (where == nullptr) return refuse(outcome::unknown_table, transfer.table);
@@ -107,8 +107,9 @@ static result<settled_row, refusal> row_to_settle(transaction& tx, const transfe
   if (!closed) return row;
   if (text_in(*closed, "state") == "closed") return refuse(outcome::settled, where->name);
   // The row is open because its entry is disputed. The new entry replaces that one.
-  if (text_in(*closed, "currency") != in.name) return refuse(outcome::wrong_state, "currency");
-  TALLYMESH_TRY(auto entry, entry_named(tx, in.name, text_in(*closed, "payer"),
+  if (text_in(*closed, "currency") != currency.name)
+    return refuse(outcome::wrong_state, "currency");
+  TALLYMESH_TRY(auto entry, entry_named(tx, currency.name, text_in(*closed, "payer"),
                                         number_in(*closed, "number")));
   row.disputed = std::move(entry);
   return row;
@@ -168,12 +169,12 @@ result<void> check_upgrade(const contracts::contract& now,
 /// A correction belongs to the period of the corrected entry. Other entries need an open
 /// period.
 static result<std::string, refusal> choose_period(transaction& tx, const transfer& transfer,
-                                                  const currency& in,
+                                                  const currency& currency,
                                                   const std::optional<value_map>& corrected) {
   if (corrected) return text_in(*corrected, "period");
-  if (transfer.period.empty() || transfer.period == in.period) {
-    if (in.period.empty()) return refuse(outcome::period_closed, "");
-    return in.period;
+  if (transfer.period.empty() || transfer.period == currency.period) {
+    if (currency.period.empty()) return refuse(outcome::period_closed, "");
+    return currency.period;
   }
   TALLYMESH_TRY(const auto row, tx.get("settlement.periods", {transfer.period}));
   if (!row) return refuse(outcome::not_found, "period");
@@ -198,8 +199,8 @@ static result<void, refusal> replace(transaction& tx, postings& books, const val
 }
 
 template <class T>
-static given_value unless_empty(const T& x) {
-  return x.empty() ? given_value() : given_value(x);
+static given_value unless_empty(const T& content) {
+  return content.empty() ? given_value() : given_value(content);
 }
 
 namespace {
@@ -260,25 +261,26 @@ static result<void, refusal> write_entry(transaction& tx, postings& books,
 }
 
 static result<void, refusal> make_entry(transaction& tx, const transfer& transfer,
-                                        const currency& in, settled_row row) {
+                                        const currency& currency, settled_row row) {
   if (transfer.from == transfer.to) return refuse(outcome::out_of_range, "to");
-  TALLYMESH_CHECK(check_amount(in, transfer.amount.units));
-  TALLYMESH_TRY(auto period, choose_period(tx, transfer, in, row.disputed));
-  postings books(tx, in);
+  TALLYMESH_CHECK(check_amount(currency, transfer.amount.units));
+  TALLYMESH_TRY(auto period, choose_period(tx, transfer, currency, row.disputed));
+  postings books(tx, currency);
   std::optional<std::int64_t> corrects;
   if (row.disputed) {
     corrects = number_in(*row.disputed, "number");
     TALLYMESH_CHECK(replace(tx, books, *row.disputed));
   }
   return write_entry(tx, books,
-                     {in, transfer.from, transfer.to, transfer.amount.units, std::move(period),
-                      "transfer", transfer.reference, std::move(row), corrects});
+                     {currency, transfer.from, transfer.to, transfer.amount.units,
+                      std::move(period), "transfer", transfer.reference, std::move(row),
+                      corrects});
 }
 
 static result<void, refusal> settle_row(transaction& tx, const transfer& transfer) {
-  TALLYMESH_TRY(const auto in, read_currency(tx, transfer.currency));
-  TALLYMESH_TRY(auto row, row_to_settle(tx, transfer, in));
-  return make_entry(tx, transfer, in, std::move(row));
+  TALLYMESH_TRY(const auto currency, read_currency(tx, transfer.currency));
+  TALLYMESH_TRY(auto row, row_to_settle(tx, transfer, currency));
+  return make_entry(tx, transfer, currency, std::move(row));
 }
 
 result<void, refusal> settle(transaction& tx, const transfer& transfer) {
@@ -341,19 +343,19 @@ static result<void, refusal> transfer_by_party(transaction& tx, arguments params
     TALLYMESH_TRY(auto values, key_from(*where, key));
     transfer.key = std::move(values);
   }
-  TALLYMESH_TRY(const auto in, read_currency(tx, transfer.currency));
-  TALLYMESH_TRY(auto row, row_to_settle(tx, transfer, in));
+  TALLYMESH_TRY(const auto currency, read_currency(tx, transfer.currency));
+  TALLYMESH_TRY(auto row, row_to_settle(tx, transfer, currency));
   const auto* corrects = find(params, "corrects");
   if (corrects != nullptr && !corrects->is_null()) {
     if (!row.record.empty()) return refuse(outcome::malformed_arguments, "corrects");
     TALLYMESH_TRY(auto entry,
-                  entry_named(tx, in.name, transfer.from, number_in(params, "corrects")));
+                  entry_named(tx, currency.name, transfer.from, number_in(params, "corrects")));
     if (text_in(entry, "state") != "disputed" || find(entry, "record") != nullptr)
       return refuse(outcome::wrong_state, "corrects");
     row.disputed = std::move(entry);
   }
   if (row.disputed) TALLYMESH_CHECK(may_correct(*row.disputed, transfer));
-  return make_entry(tx, transfer, in, std::move(row));
+  return make_entry(tx, transfer, currency, std::move(row));
 }
 
 // --- actions that need a right by settlement.rules
@@ -389,12 +391,13 @@ static result<void, refusal> define_currency(transaction& tx, arguments params) 
 
 static result<void, refusal> set_limit(transaction& tx, arguments params) {
   TALLYMESH_CHECK(require_right(tx, "limits"));
-  TALLYMESH_TRY(const auto in, read_currency(tx, text_in(params, "currency")));
+  TALLYMESH_TRY(const auto currency, read_currency(tx, text_in(params, "currency")));
   const auto& party = text_in(params, "party");
   if (!stays_member(tx.rules().mesh(), party)) return refuse(outcome::not_found, party);
-  TALLYMESH_TRY(const auto existing, tx.get("settlement.accounts", {in.name, party}));
-  auto row = make_row(
-      {{"currency", in.name}, {"party", party}, {"limit", amount(units_in(params, "limit"))}});
+  TALLYMESH_TRY(const auto existing, tx.get("settlement.accounts", {currency.name, party}));
+  auto row = make_row({{"currency", currency.name},
+                       {"party", party},
+                       {"limit", amount(units_in(params, "limit"))}});
   if (!existing) put(row, "balance", amount(0));
   if (!existing) put(row, "entries", std::int64_t{0});
   return tx.put("settlement.accounts", row);

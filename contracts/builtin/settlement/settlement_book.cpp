@@ -34,9 +34,9 @@ result<currency, refusal> read_currency(transaction& tx, const std::string& name
                   std::string(row.text("period"))};
 }
 
-result<void, refusal> check_amount(const currency& in, money units) {
+result<void, refusal> check_amount(const currency& currency, money units) {
   money smallest = 1;
-  for (auto more = amount_scale - in.decimals; more > 0; --more)
+  for (auto more = amount_scale - currency.decimals; more > 0; --more)
     smallest *= 10;
   if (units <= 0 || units % smallest != 0) return refuse(outcome::out_of_range, "amount");
   return {};

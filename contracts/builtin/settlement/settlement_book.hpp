@@ -25,14 +25,14 @@ struct currency {
 /// An empty name means the mesh's first currency. Refusal: not_found.
 result<currency, refusal> read_currency(transaction& tx, const std::string& name);
 /// The amount must be positive and exact in the currency's decimals. Refusal: out_of_range.
-result<void, refusal> check_amount(const currency& in, money units);
+result<void, refusal> check_amount(const currency& currency, money units);
 
 /// Changes to accounts in one currency, written together by `commit`. A correction first
 /// reverses the old entry and then makes the new one. Checked one by one, the first move could
 /// exceed a limit that both together keep.
 class postings {
 public:
-  postings(transaction& tx, const currency& in) : tx_(tx), in_(in) {}
+  postings(transaction& tx, const currency& currency) : tx_(tx), in_(currency) {}
 
   /// Lets a party take part that was removed by force. Only for payments and cancellations,
   /// which resolve its old debts and claims.

@@ -134,11 +134,11 @@ result<void, refusal> confirm(transaction& tx, arguments params) {
   TALLYMESH_CHECK(require_right(tx, "statements"));
   const std::string me(tx.facts().author.party);
   const auto& other = text_in(params, "with");
-  TALLYMESH_TRY(const auto in, read_currency(tx, text_in(params, "currency")));
+  TALLYMESH_TRY(const auto currency, read_currency(tx, text_in(params, "currency")));
   const auto& period = text_in(params, "period");
   TALLYMESH_TRY(const auto when, required(tx, "settlement.periods", {period}, "period"));
   if (text_in(when, "state") != "closed") return refuse(outcome::wrong_state, "period");
-  const value_list key{period, in.name, std::min(me, other), std::max(me, other)};
+  const value_list key{period, currency.name, std::min(me, other), std::max(me, other)};
   TALLYMESH_TRY(const auto row, required(tx, "settlement.statements", key, "statement"));
   if (number_in(row, "disputed") > 0) return refuse(outcome::wrong_state, "disputed");
   // The statement may have changed since the party read it.
@@ -146,7 +146,7 @@ result<void, refusal> confirm(transaction& tx, arguments params) {
     return refuse(outcome::wrong_state, "revision");
   return tx.put("settlement.statements",
                 make_row({{"period", period},
-                          {"currency", in.name},
+                          {"currency", currency.name},
                           {"a", key[2]},
                           {"b", key[3]},
                           {me < other ? "a_says" : "b_says", "confirmed"}}));
@@ -156,9 +156,10 @@ result<void, refusal> confirm(transaction& tx, arguments params) {
 
 /// The entry that the arguments name.
 static result<value_map, refusal> entry_of(transaction& tx, arguments params) {
-  TALLYMESH_TRY(const auto in, read_currency(tx, text_in(params, "currency")));
+  TALLYMESH_TRY(const auto currency, read_currency(tx, text_in(params, "currency")));
   return required(tx, "settlement.entries",
-                  {in.name, text_in(params, "payer"), number_in(params, "number")}, "entry");
+                  {currency.name, text_in(params, "payer"), number_in(params, "number")},
+                  "entry");
 }
 
 static result<void, refusal> set_state(transaction& tx, const value_map& entry,
@@ -248,8 +249,8 @@ result<void, refusal> cancel(transaction& tx, arguments params) {
   TALLYMESH_TRY(const auto entry, disputed_entry(tx, params, "payee"));
   auto change = change_by(entry);
   change.disputed = -1;
-  TALLYMESH_TRY(const auto in, read_currency(tx, change.currency));
-  postings books(tx, in);
+  TALLYMESH_TRY(const auto currency, read_currency(tx, change.currency));
+  postings books(tx, currency);
   books.allow_former_parties();
   TALLYMESH_CHECK(books.move(change.payee, change.payer, units_in(entry, "amount")));
   TALLYMESH_CHECK(books.commit());
@@ -274,16 +275,16 @@ static result<void, refusal> add_paid(transaction& tx, const std::string& period
 }
 
 /// A payment is entered in the opposite direction: it reduces what the payer owes.
-static result<void, refusal> enter_payment(transaction& tx, const currency& in,
+static result<void, refusal> enter_payment(transaction& tx, const currency& currency,
                                            arguments params, const std::string& payer,
                                            const std::string& payee) {
   const auto units = units_in(params, "amount");
-  postings books(tx, in);
+  postings books(tx, currency);
   books.allow_former_parties();
   TALLYMESH_CHECK(books.move(payee, payer, units));
   TALLYMESH_TRY(const auto number, books.next_number(payee));
   TALLYMESH_CHECK(books.commit());
-  return tx.put("settlement.entries", make_row({{"currency", in.name},
+  return tx.put("settlement.entries", make_row({{"currency", currency.name},
                                                 {"payer", payee},
                                                 {"number", number},
                                                 {"payee", payer},
@@ -298,25 +299,25 @@ static result<void, refusal> enter_payment(transaction& tx, const currency& in,
 
 result<void, refusal> paid(transaction& tx, arguments params) {
   TALLYMESH_CHECK(require_right(tx, "statements"));
-  TALLYMESH_TRY(const auto in, read_currency(tx, text_in(params, "currency")));
+  TALLYMESH_TRY(const auto currency, read_currency(tx, text_in(params, "currency")));
   const auto units = units_in(params, "amount");
-  TALLYMESH_CHECK(check_amount(in, units));
+  TALLYMESH_CHECK(check_amount(currency, units));
   const auto &period = text_in(params, "period"), &payer = text_in(params, "from");
   const std::string me(tx.facts().author.party);
-  TALLYMESH_TRY(const auto row,
-                required(tx, "settlement.payments", {period, in.name, payer, me}, "payment"));
+  TALLYMESH_TRY(const auto row, required(tx, "settlement.payments",
+                                         {period, currency.name, payer, me}, "payment"));
   const auto due = units_in(row, "due");
   if (units > due) return refuse(outcome::out_of_range, "amount");
   TALLYMESH_TRY(const auto paid_so_far, add(units_in(row, "paid"), units, "amount"));
   TALLYMESH_CHECK(tx.put("settlement.payments", make_row({{"period", period},
-                                                          {"currency", in.name},
+                                                          {"currency", currency.name},
                                                           {"from", payer},
                                                           {"to", me},
                                                           {"due", amount(due - units)},
                                                           {"paid", amount(paid_so_far)}})));
-  TALLYMESH_CHECK(add_paid(tx, period, in.name, payer, units));
-  TALLYMESH_CHECK(add_paid(tx, period, in.name, me, -units));
-  return enter_payment(tx, in, params, payer, me);
+  TALLYMESH_CHECK(add_paid(tx, period, currency.name, payer, units));
+  TALLYMESH_CHECK(add_paid(tx, period, currency.name, me, -units));
+  return enter_payment(tx, currency, params, payer, me);
 }
 
 // --- removing a party

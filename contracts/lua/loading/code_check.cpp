@@ -178,8 +178,8 @@ private:
   std::string_view left_;
 };
 
-int line_of(const function_code& x, std::size_t at) {
-  return at < x.lines.size() ? x.lines[at] : x.first_line;
+int line_of(const function_code& function, std::size_t at) {
+  return at < function.lines.size() ? function.lines[at] : function.first_line;
 }
 
 /// The constant that an instruction uses, if any.
@@ -193,7 +193,7 @@ std::optional<std::size_t> constant_in(std::uint32_t instruction) {
   return std::nullopt;
 }
 
-const char* float_in(const function_code& x, std::uint32_t instruction) {
+const char* float_in(const function_code& function, std::uint32_t instruction) {
   static constexpr char fraction[] =
       "a number with a fraction is kept inexactly; write decimal(\"12.50\", 2)";
   const auto op = instruction & 0x7F;
@@ -205,7 +205,8 @@ const char* float_in(const function_code& x, std::uint32_t instruction) {
     return "^ makes fractions that nodes may round apart; multiply instead";
   if (op == op_loadf || (op >= op_eqi && op <= op_gei && float_operand)) return fraction;
   const auto constant = constant_in(instruction);
-  if (constant && *constant < x.float_constants.size() && x.float_constants[*constant])
+  if (constant && *constant < function.float_constants.size()
+      && function.float_constants[*constant])
     return fraction;
   return nullptr;
 }
@@ -213,10 +214,10 @@ const char* float_in(const function_code& x, std::uint32_t instruction) {
 /// Whether upvalue `index` of the last function in `path` is a variable outside the first one.
 bool is_outside(const std::vector<const function_code*>& path, std::size_t index) {
   for (auto at = path.size(); at-- > 0;) {
-    const auto& x = path[at]->upvalues[index];
+    const auto& variable = path[at]->upvalues[index];
     if (at == 0) return true;
-    if (x.in_stack) return false;
-    index = x.index;
+    if (variable.in_stack) return false;
+    index = variable.index;
   }
   return true;
 }
@@ -249,9 +250,9 @@ global_use global_at(const function_code& function, std::size_t i) {
   return used;
 }
 
-std::optional<std::string> fault_of_names(const function_code& x, std::size_t i,
+std::optional<std::string> fault_of_names(const function_code& function, std::size_t i,
                                           const name_check& names) {
-  const auto used = global_at(x, i);
+  const auto used = global_at(function, i);
   if (used.name.empty()) return std::nullopt;
   if (used.written)
     return in_quotes(used.name.substr(0, 64)) + " would be a global; write local before it";

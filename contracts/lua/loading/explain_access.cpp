@@ -7,28 +7,28 @@
 
 namespace tallymesh::contracts {
 
-static std::string text_without_role(const grantee& x) {
-  switch (x.type) {
+static std::string text_without_role(const grantee& entry) {
+  switch (entry.type) {
   case grantee::kind::anyone:
     return "anyone";
   case grantee::kind::author:
     return "author";
   case grantee::kind::tier:
-    return std::string(to_string(x.at));
+    return std::string(to_string(entry.at));
   case grantee::kind::contract:
-    return "contract:" + x.name;
+    return "contract:" + entry.name;
   case grantee::kind::party_in:
-    return "party_in(" + x.name + ")";
+    return "party_in(" + entry.name + ")";
   case grantee::kind::party:
   case grantee::kind::account:
     break;
   }
-  return x.name;
+  return entry.name;
 }
 
-std::string text_of(const grantee& x) {
-  const auto text = text_without_role(x);
-  return x.role.empty() ? text : "role(" + x.role + ", " + text + ")";
+std::string text_of(const grantee& entry) {
+  const auto text = text_without_role(entry);
+  return entry.role.empty() ? text : "role(" + entry.role + ", " + text + ")";
 }
 
 /// Whether the entry depends on a value that `row` does not have.

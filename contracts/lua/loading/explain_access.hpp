@@ -37,6 +37,6 @@ std::string missing_role(const std::vector<grantee>& list, const actor& actor,
                          const value_map& row);
 
 /// As written in a contract file, without quotes and without the map of party_in.
-std::string text_of(const grantee& x);
+std::string text_of(const grantee& entry);
 
 } // namespace tallymesh::contracts

@@ -110,8 +110,8 @@ struct frame {
   int parentheses = 0;     ///< that are open; commas in them separate no entries
 };
 
-bool is_symbol(const token& x, std::string_view text) {
-  return x.type == kind::symbol && x.text == text;
+bool is_symbol(const token& candidate, std::string_view text) {
+  return candidate.type == kind::symbol && candidate.text == text;
 }
 
 std::size_t hash_of_name(std::string_view name) { return std::hash<std::string_view>()(name); }
