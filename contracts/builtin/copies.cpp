@@ -122,8 +122,8 @@ result<void, refusal> end_copy(transaction& tx, const value_map& arguments) {
   const auto party = party_of_copy(tx, arguments);
   const auto &name = text_in(arguments, "name"), &state = text_in(arguments, "state");
   const bool is_destroyed = state == "destroyed";
-  if (standing_of(tx, party)
-      < (is_destroyed ? standing::administrator : standing::voter_for_absent_party))
+  const auto author = standing_of(tx, party);
+  if (is_destroyed ? author != standing::administrator : author == standing::stranger)
     return refuse(outcome::forbidden, "only an administrator of its party or host");
   TALLYMESH_TRY(const auto known, tx.get(copies_table, {party, name}));
   if (!known) return refuse(outcome::not_found, "copies");

@@ -33,6 +33,11 @@ std::string title_of(const place& named) {
   return titles[static_cast<std::size_t>(named.kind)] + named.name;
 }
 
+static bool is_worse(place_state state, place_state than) {
+  if (than == place_state::erased) return state != place_state::erased;
+  return than == place_state::excepted && state == place_state::waiting;
+}
+
 // --- the text of an attestation
 
 static std::string lines_of(const std::vector<place>& places) {
@@ -50,8 +55,8 @@ static std::vector<place> grouped_places(const std::vector<place>& places,
                                          std::string (*group_of)(const place&)) {
   std::map<std::pair<place_kind, std::string>, place_state> worst;
   for (const auto& each : places) {
-    auto& state = worst[{each.kind, group_of(each)}];
-    state = std::max(state, each.state);
+    auto& state = worst.try_emplace({each.kind, group_of(each)}, each.state).first->second;
+    if (is_worse(each.state, state)) state = each.state;
   }
   std::vector<place> groups;
   for (const auto& [group, state] : worst)
@@ -85,7 +90,10 @@ std::optional<std::vector<place>> places_in(std::string_view text) {
     const auto name = take_until(line, ' ');
     const auto state = take_until(line, ' ');
     const bool is_erased = state == to_string(place_state::erased);
-    if (!kind || *kind == place_kind::node || *kind > place_kind::topics || name.empty()
+    const bool is_attested_kind = kind == place_kind::former_member
+                                  || kind == place_kind::database || kind == place_kind::files
+                                  || kind == place_kind::topics;
+    if (!is_attested_kind || name.empty()
         || (!is_erased && state != to_string(place_state::excepted)))
       return std::nullopt;
     places.push_back({*kind, std::string(name),
@@ -99,7 +107,7 @@ std::optional<std::vector<place>> places_in(std::string_view text) {
 
 void place_list::add(const place& added) {
   auto& known = places_.try_emplace({added.kind, added.name}, added).first->second;
-  if (added.state > known.state) known = added;
+  if (is_worse(added.state, known.state)) known = added;
 }
 
 // A signer that is removed before it has attested never will. The other nodes then attest anew
@@ -151,7 +159,7 @@ void place_list::add_awaited(const place& copy) {
 verdict place_list::outcome() const {
   auto worst = place_state::erased;
   for (const auto& [key, each] : places_)
-    worst = std::max(worst, each.state);
+    if (is_worse(each.state, worst)) worst = each.state;
   return worst == place_state::waiting    ? verdict::waiting
          : worst == place_state::excepted ? verdict::complete_except
                                           : verdict::complete;

@@ -220,9 +220,9 @@ static void read_party(mesh_facts& mesh, const value_map& row) {
 
 static void read_member(mesh_facts& mesh, const value_map& row) {
   auto& party = read_name(mesh, row);
-  for (int i = 0; i <= static_cast<int>(node_role::retired); ++i)
-    if (to_string(static_cast<node_role>(i)) == text_in(row, "role"))
-      party.role = static_cast<node_role>(i);
+  for (const auto role : {node_role::voter, node_role::leaving, node_role::candidate,
+                          node_role::invited, node_role::observer, node_role::retired})
+    if (to_string(role) == text_in(row, "role")) party.role = role;
   party.address = text_in(row, "address");
   party.link_key = raw_in<public_key>(row, "link_key");
   if (find(row, "offered")) party.offered = raw_in<public_key>(row, "offered");

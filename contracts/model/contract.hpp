@@ -73,6 +73,10 @@ struct field {
   }
   bool is_nested() const { return kind == field_kind::list || kind == field_kind::record; }
   bool is_float() const { return kind == field_kind::float32 || kind == field_kind::float64; }
+  bool is_date_or_time() const {
+    return kind == field_kind::date || kind == field_kind::datetime
+           || kind == field_kind::local_datetime;
+  }
   /// Whether it has integers or decimals, to which a store can add.
   bool is_exact_number() const {
     return kind == field_kind::int64 || kind == field_kind::decimal
@@ -80,7 +84,8 @@ struct field {
   }
   /// Whether a value can be given in several notations, which are stored as one text.
   bool has_canonical_text() const {
-    return kind >= field_kind::datetime && kind <= field_kind::uuid;
+    return kind == field_kind::datetime || kind == field_kind::local_datetime
+           || kind == field_kind::long_decimal || is_float() || kind == field_kind::uuid;
   }
 
   /// As written in a contract file: "text{max=32}", "optional(encrypted(date{}))".

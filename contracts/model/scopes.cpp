@@ -15,8 +15,10 @@ constexpr std::uint8_t bit_of(permission kind) { return 1 << static_cast<int>(ki
 
 /// The bits of the permissions that include this one.
 constexpr std::uint8_t bits_including(permission kind) {
-  return kind <= permission::read ? static_cast<std::uint8_t>(0xFF << static_cast<int>(kind))
-                                  : bit_of(kind);
+  constexpr std::uint8_t all = 0xFF;
+  if (kind == permission::metrics) return all;
+  if (kind == permission::read) return all ^ bit_of(permission::metrics);
+  return bit_of(kind);
 }
 
 bool is_contract_name(std::string_view text) {

@@ -267,8 +267,7 @@ result<value> value_from_text(const field& field, std::string_view text) {
                          : result<value, refusal>(refuse(outcome::wrong_type, field.name));
   if (converted) return std::move(*converted);
   auto message = "field " + field.name + " must be " + field.type_text();
-  if (field.kind >= field_kind::date && field.kind <= field_kind::local_datetime)
-    message += ": " + date_fault(field.kind, text);
+  if (field.is_date_or_time()) message += ": " + date_fault(field.kind, text);
   return make_error(errc::malformed, std::move(message));
 }
 

@@ -887,8 +887,7 @@ void declaration_parser::read_retention(table& into, const std::string& path) {
     const auto name = lua_type(lua_, -1) == LUA_TSTRING ? text_at(lua_, -1) : "";
     const auto at = std::ranges::find_if(into.key, [&](field_number number) {
       const auto& field = into.fields[number];
-      return field.name == name && field.kind >= field_kind::date
-             && field.kind <= field_kind::local_datetime;
+      return field.name == name && field.is_date_or_time();
     });
     if (at == into.key.end())
       fail(path + ".by", std::string("must name a date, datetime or local_datetime in the key, "
