@@ -44,7 +44,7 @@ std::optional<fingerprint> row_hasher::operator()(bytes_view row) {
        at.next()) {
     const auto& [name, encoded] = *at.at();
     for (const auto& [field, wanted] : where_)
-      met += field == name && std::ranges::equal(wanted, encoded);
+      if (field == name && std::ranges::equal(wanted, encoded)) ++met;
     while (number < fields_.size() && fields_[number] < name)
       ++number;
     if (number == fields_.size() || fields_[number] != name) continue;

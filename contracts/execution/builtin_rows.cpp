@@ -86,7 +86,7 @@ result<bool, refusal> reached_hourly_limit(transaction& tx, const quota_time_ind
   for (const auto& each : newest) {
     if (number_in(each, rows.time_field) + hour_ms <= facts.time_ms) break;
     ++of_node;
-    of_account += quota.is_authors(text_in(each, rows.account_field));
+    if (quota.is_authors(text_in(each, rows.account_field))) ++of_account;
   }
   return has_used_share(of_account, of_node, count);
 }

@@ -51,7 +51,7 @@ result<step_result, refusal> run_step(transaction& tx, const table& table,
         step.misfits.insert(step.misfits.end(), found.begin(), found.end());
       }
       step.cursor = key;
-      step.rows += stored.row.has_value();
+      if (stored.row) ++step.rows;
       if (tx.gas_used() >= end_gas || step.misfits.size() >= max_step_misfits) return step;
     }
     step.is_last = page.size() < page_rows;

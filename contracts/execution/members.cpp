@@ -60,8 +60,9 @@ result<bool, refusal> have_accounts(transaction& tx, const mesh_facts& mesh,
     if (needed == 0) break;
     if (!(party.*counts)()) continue;
     std::size_t visited = 0;
-    needed -= std::ranges::any_of(
-        names, [&](auto name) { return has_account(party, name, ++visited); });
+    if (std::ranges::any_of(names,
+                            [&](auto name) { return has_account(party, name, ++visited); }))
+      --needed;
     TALLYMESH_CHECK(tx.charge(4 * prices.comparison * visited));
   }
   return needed == 0;

@@ -64,7 +64,7 @@ std::string_view kind_of(const json::value& input) {
 
 /// Including keys.
 std::ptrdiff_t strings_in(const json::value& input) {
-  std::ptrdiff_t count = input.is_string();
+  std::ptrdiff_t count = input.is_string() ? 1 : 0;
   if (const auto* list = input.if_array())
     for (const auto& each : *list)
       count += strings_in(each);

@@ -18,9 +18,9 @@ void overlay::begin_block(block_height height) {
 block_changes overlay::end_block() {
   ended_block ended{.height = height_, .entries = changes_.indexes};
   for (const auto& each : changes_.indexes)
-    ended.gone_entries += !each.add;
+    if (!each.add) ++ended.gone_entries;
   for (const auto& each : changes_.changes)
-    ended.gone_entries += each.is_retirement();
+    if (each.is_retirement()) ++ended.gone_entries;
   gone_entries_ += ended.gone_entries;
   ended.rows.reserve(journal_.size());
   for (std::size_t i = 0; i < journal_.size(); ++i) {

@@ -196,7 +196,7 @@ result<void, refusal> change(transaction& tx, const value_map& arguments) {
   auto next = at->second;
   next.is_admin = flag_in(arguments, "admin").value_or(next.is_admin);
   next.is_active = flag_in(arguments, "active").value_or(next.is_active);
-  next.times_disabled += at->second.is_active && !next.is_active;
+  if (at->second.is_active && !next.is_active) ++next.times_disabled;
   if (const auto key = key_in(arguments)) next.key = key;
   if (const auto& node = text_in(arguments, "admit"); !node.empty()) {
     const auto other = mesh.index_of(node);

@@ -1194,12 +1194,11 @@ static std::size_t count_jump_words(std::string_view source) {
     const auto start = i;
     while (i < source.size() && in_word(source[i]))
       ++i;
-    count +=
-        std::find(std::begin(jump_words), std::end(jump_words), source.substr(start, i - start))
-        != std::end(jump_words);
+    if (std::ranges::find(jump_words, source.substr(start, i - start)) != std::end(jump_words))
+      ++count;
     if (i > start) continue;
     const bool is_label = source.substr(i, 2) == "::";
-    count += is_label;
+    if (is_label) ++count;
     i += is_label ? 2 : 1;
   }
   return count;

@@ -49,7 +49,7 @@ private:
   std::string_view take(std::size_t size) {
     const auto taken = left_.substr(0, size);
     for (const char c : taken)
-      line_ += c == '\n';
+      if (c == '\n') ++line_;
     left_.remove_prefix(taken.size());
     return taken;
   }
@@ -159,7 +159,8 @@ source_map::source_map(std::string_view source) {
     } else if (is_symbol(now, ",") || is_symbol(now, ";")) {
       here.at_entry = here.parentheses <= 0;
     } else {
-      here.parentheses += is_symbol(now, "(") - is_symbol(now, ")");
+      if (is_symbol(now, "(")) ++here.parentheses;
+      if (is_symbol(now, ")")) --here.parentheses;
       if (here.at_entry) {
         pending = here.path + "[" + std::to_string(++here.entries) + "]";
         note(pending, now.line);
