@@ -16,6 +16,7 @@ void overlay::begin_block(block_height height) {
 }
 
 block_changes overlay::end_block() {
+  TALLYMESH_INVARIANT(journal_.size() == changes_.changes.size());
   ended_block ended{.height = height_, .entries = changes_.indexes};
   for (const auto& each : changes_.indexes)
     if (!each.add) ++ended.gone_entries;
