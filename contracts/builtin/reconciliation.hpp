@@ -39,14 +39,14 @@ constexpr std::size_t max_open = 1000;
 /// no right on the subject), unknown_table, not_found,
 /// wrong_state (it has ended), and refused_by_contract with one of these codes:
 ///
-/// | code         | cause                                      |
-/// |--------------|--------------------------------------------|
-/// | unknown_node | there is no such node, or it is one's own  |
-/// | too_many     | the account has used its share of max_open |
-/// | id_taken     | this operation has already opened one      |
-/// | not_answered | `link` and `close` need an answer          |
-/// | busy         | a quorum has not signed this account's last certificate yet |
-/// | too_often    | the account has used its share of max_orders_per_hour |
+/// | code          | cause                                                       |
+/// |---------------|-------------------------------------------------------------|
+/// | unknown_party | there is no such party, or it is one's own                  |
+/// | too_many      | the account has used its share of max_open                  |
+/// | id_taken      | this operation has already opened one                       |
+/// | not_answered  | `link` and `close` need an answer                           |
+/// | busy          | a quorum has not signed this account's last certificate yet |
+/// | too_often     | the account has used its share of max_orders_per_hour       |
 builtin contract();
 
 } // namespace tallymesh::contracts::reconciliation

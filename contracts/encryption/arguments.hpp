@@ -39,7 +39,7 @@ std::vector<argument> find_arguments(const contract_finder& find_contract,
 
 /// The first values of a row's key, which name its scope.
 bytes scope_key_of(const table& declared, bytes_view row_key);
-/// The reverse, for `is_reader`. An earlier version can have had fewer such fields.
+/// The reverse, for `has_reader`. An earlier version can have had fewer such fields.
 value_map owners_of_scope(const table& declared, bytes_view scope_key);
 
 /// Why `next` cannot replace `now`; nothing if it can. No node can convert encrypted values.

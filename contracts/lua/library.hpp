@@ -25,7 +25,7 @@ void open_decimals(lua_State* lua);
 void add_functions(lua_State* lua, const luaL_Reg* functions);
 
 /// Raises a Lua error with the line of the calling code. Contracts can read messages through
-/// pcall, so changing the text of a message can change results: it needs a new gas table number
+/// pcall, so changing the text of a message can change results: it needs a new mesh version
 /// (vm_gas.hpp).
 [[noreturn]] void raise(lua_State* lua, const std::string& message);
 /// Raises an error about an argument of the running function.

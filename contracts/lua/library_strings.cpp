@@ -11,12 +11,11 @@
 
 namespace tallymesh::contracts {
 
-// Limits strings created by one call, since they are built outside the arena.
-
 static void push_text(lua_State* lua, std::string_view text) {
   lua_pushlstring(lua, text.data(), text.size());
 }
 
+/// Limits the strings that one call creates, since they are built outside the arena.
 static void check_size(lua_State* lua, std::size_t size) {
   if (size > max_text_bytes) raise(lua, "the text would be longer than 1 MiB");
 }

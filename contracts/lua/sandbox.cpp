@@ -209,6 +209,8 @@ void sandbox::hold_outside(lua_State* lua, std::size_t size) {
   if (held_bytes_ <= max_bytes_) return;
   held_bytes_ -= size;
   if (reading_) {
+    // These are Lua's own words for a failed allocation, which `read_file` reports as
+    // too_large.
     lua_pushliteral(lua, "not enough memory");
     lua_error(lua);
   }

@@ -21,6 +21,10 @@ constexpr std::size_t max_roles = 32; ///< of one account
 /// | bad_role           | a role has the form of a name, and is not `admin`                |
 /// | too_many_roles     | the account would have more than max_roles                       |
 /// | no_such_role       | the account does not have a role that is revoked                 |
+/// | bad_scope          | a text is no scope                                               |
+/// | too_many_scopes    | the account would have more than scope_set::max_scopes           |
+/// | no_such_scope      | the account does not have a scope that is revoked                |
+/// | scope_is_included  | another scope of the account includes one that is revoked        |
 /// | last_administrator | the party would have no active one, with a key if it must sign   |
 /// | unknown_node       | there is no such node, or it serves the account anyway           |
 /// | moving             | the party's own node is starting, so no other can admit it       |

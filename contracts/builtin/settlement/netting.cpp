@@ -15,7 +15,7 @@ namespace {
 using positions = std::vector<net_position>;
 using payments = std::vector<net_payment>;
 
-__extension__ using wide = __int128; // cannot overflow with 128 positions
+__extension__ using wide = __int128; // no sum of positions can overflow it
 
 void check(const positions& by_name) {
   wide sum = 0;
