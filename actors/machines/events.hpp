@@ -1,5 +1,14 @@
 // Events and effects that the machines of consensus and the mempool have in common, and the
 // messages between the two: each of those is an effect of one and an event of the other.
+//
+// The two machines divide the work. The mempool has the batches, and consensus knows only their
+// tips. So consensus asks whenever it depends on batches:
+//
+//   as the leader:             cut_wanted      ->  cut_built
+//   to vote or to execute:     batches_wanted  ->  batches_ready or batches_invalid
+//
+// Each machine runs in its own actor, so an answer can arrive when its question is out of date.
+// That is why each answer names the block that it is about.
 #pragma once
 
 #include "messages/base/instant.hpp"

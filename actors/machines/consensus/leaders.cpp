@@ -1,5 +1,10 @@
 // The part of the consensus machine that keeps dead, slow and badly connected nodes from
 // holding up the others (S13), and that decides when a leader proposes early (S6.5, S6.6).
+//
+// The order of leaders is fixed, so a dead leader would cost a timeout once in every n views.
+// Instead, a node gives up such views in advance. It skips a leader that almost nobody hears,
+// or that declines in its own status. Each node decides this alone. Nodes that disagree only
+// lose time, because to skip a view is to vote `nullify` in it.
 #include "actors/machines/consensus/machine.hpp"
 
 #include <algorithm>
@@ -32,6 +37,8 @@ std::size_t machine::witnesses_of(node_index voter) const {
   });
 }
 
+/// Our own link to the voter may be the only broken one, so the peers must miss it, too. Up to
+/// f of them may claim to hear it, because faulty ones can claim anything.
 bool machine::is_absent(node_index voter) const { // S13.1
   return !heard_lately(voter) && witnesses_of(voter) <= settings_.nodes.faulty();
 }
@@ -45,7 +52,9 @@ bool machine::is_far_behind() const {
   return ahead > settings_.nodes.faulty();
 }
 
-/// S13.3. Of q other nodes, f + 1 are honest, so false reports alone cannot make this true.
+/// S13.3: whether a quorum of other nodes report less than half of this lead time, with a
+/// margin of Δ/10. Of q other nodes, f + 1 are honest, so false reports alone cannot make this
+/// true.
 bool machine::is_slow(std::int64_t lead_ms) const {
   return settings_.nodes.has_quorum([&](node_index i) {
     const std::int64_t their_ms = peers_[i].last.lead_ms;
@@ -67,7 +76,8 @@ bool machine::is_skipped(view_number view) const { // S13.4
   return (has_declined || is_absent(leader)) && hears_quorum();
 }
 
-/// S8.5: the nullifications of the next views then arrive together with the end of this one.
+/// S8.5: gives up the next views in advance if their leaders are skipped. Their nullifications
+/// then arrive together with the end of `view`, instead of one message delay each later.
 void machine::skip_views_after(view_number view) {
   for (auto next = view + 1; next < view + settings_.nodes.size && is_skipped(next); ++next) {
     if (voted(item_kind::finalize, next)) return; // S8
@@ -75,8 +85,11 @@ void machine::skip_views_after(view_number view) {
   }
 }
 
-/// S8.4. One witness is enough here. Otherwise a false report and a cut link could end every
-/// view.
+/// S8.4: whether more than f voters have given this view up, or are down without having voted
+/// in it. Waiting for our own timeout would then only cost time.
+///
+/// A voter counts as down only if no peer that we hear still hears it. This is stricter than
+/// `is_absent`. Otherwise a false report and a cut link could end every view.
 bool machine::others_gave_up(const view_record& at) const {
   if (at.nullify.empty()) return false;
   const bool counts_absent = work_since_ms_ && hears_quorum();
@@ -88,7 +101,8 @@ bool machine::others_gave_up(const view_record& at) const {
   return missing > settings_.nodes.faulty();
 }
 
-/// S13.3. The views from `first` up to the frontier have just ended.
+/// S13.3: the views from `first` up to the frontier have just ended. If this node has led one,
+/// it notes how long that took, and begins a pause as a leader if it was slow.
 void machine::measure_lead_time(view_number first) {
   std::optional<proposal_time> ended;
   if (proposed_ && proposed_->view < frontier_) ended.swap(proposed_);
@@ -103,6 +117,7 @@ void machine::measure_lead_time(view_number first) {
     if (has_failed || (is_slow(*duration_ms) && !is_slow(rest_ms)))
       return suspend_early_proposals();
   }
+  // A view that failed before our proposal (no duration) or soon after it must not look fast.
   if (has_failed && duration_ms < settings_.delta_ms) {
     // The others may have skipped the view before they learned that this node leads again.
     if (silent() || reported_declines_ || now_.monotonic_ms < skipped_until_ms_) return;
@@ -114,7 +129,8 @@ void machine::measure_lead_time(view_number first) {
     pause_.begin(now_.monotonic_ms, 16 * settings_.delta_ms, 128 * settings_.delta_ms);
 }
 
-/// S13.5.
+/// S13.5: forwards a proposal to the voters that do not hear its leader. Without it, they could
+/// not vote in this leader's views while their link to it is down.
 void machine::relay(const block_ptr& block) {
   if (!settings_.nodes.votes(self())) return;
   for (const auto voter : settings_.nodes.voters)
@@ -122,7 +138,8 @@ void machine::relay(const block_ptr& block) {
       emit(send{voter, with_justification(block)});
 }
 
-/// S14.1: the peers act on these parts of the status, so they learn of changes soon.
+/// S14.1: peers decide by our status which views they skip. So if we begin or cease to decline,
+/// or hear other voters than before, the next status is sent early, but at most every Δ/10.
 void machine::hasten_status() {
   if (!settings_.nodes.votes(self())) return;
   if (declines() == reported_declines_ && unheard_voters() == reported_unheard_) return;
@@ -145,6 +162,9 @@ bool machine::has_early_batches(const held_block& parent) const { // S6.5
          && std::ranges::any_of(early_, is_new);
 }
 
+/// Notes when the batches of our early proposal have reached a quorum. Until then the view
+/// waits for their owner, and `measure_lead_time` must not blame this node for that time
+/// (S6.6).
 void machine::note_available_cut() {
   const auto is_available = [&](const lane_tip& x) { return x.seq <= available_[x.lane].seq; };
   if (proposed_ && !proposed_->available_ms

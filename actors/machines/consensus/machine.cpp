@@ -45,13 +45,19 @@ auto& certificate_of(Record& at, item_kind kind) {
                                       : at.finalization;
 }
 
-/// In a range. A flush block names the closing block, however many lie between (S23).
+/// Whether a block may follow `before` in a fetched range. Usually it must be its child. But
+/// the last range of an epoch can end with the closing block and the flush block whose
+/// finalization proves it. Other flush blocks between these two are left out (S23).
 bool follows(const block& x, const sealed_block& before) {
   if (x.is_flush()) return x.closes->first == before.id;
   return x.parent == before.id && x.height == before.content.height + 1;
 }
 
-/// S17.8: true if a quorum has executed no block above `height`, so that ranges may lack them.
+/// S17.8: true if a quorum, including this node, reports no executed block above `height`.
+///
+/// A node usually gets old blocks in ranges, but peers serve only what they have executed. If
+/// the whole mesh loses power with many final blocks unexecuted, no range has these. The
+/// callers must then fetch them one by one, however many they are.
 template <class Peers>
 bool quorum_is_not_ahead(const settings& own, const Peers& peers, block_height height) {
   return own.nodes.has_quorum([&](node_index i) {
@@ -60,7 +66,12 @@ bool quorum_is_not_ahead(const settings& own, const Peers& peers, block_height h
   });
 }
 
-/// S17.7: keeps the blocks of the vote log, and their finalizations, which the ledger needs.
+/// S17.7: forgets the views and blocks between `after` and `before`, both excluded.
+///
+/// A node that is far behind keeps receiving new blocks, which it cannot execute yet. If it
+/// held them all, each event would take longer, and it might never catch up. Ranges bring them
+/// again later. The blocks of the vote log stay, and so do their finalizations, which the
+/// ledger needs.
 template <class Views, class Blocks>
 void forget_between(Views& views, Blocks& blocks, view_number after, view_number before) {
   const auto is_kept = [&](const auto& view) {
@@ -68,7 +79,8 @@ void forget_between(Views& views, Blocks& blocks, view_number after, view_number
     return proof && blocks.contains(proof->block) && blocks.at(proof->block).persisted;
   };
   const auto first = views.upper_bound(after), end = views.lower_bound(before);
-  // Most events change nothing. This also spares the blocks that S17.8 has fetched since.
+  // This runs after each event while the gap lasts, and mostly finds no new view to forget.
+  // Returning then also keeps the blocks that S17.8 has fetched since the last call.
   if (first == end || is_kept(*std::prev(end))) return;
   for (auto at = first; at != end;)
     at = is_kept(*at) ? std::next(at) : views.erase(at);
@@ -80,6 +92,9 @@ void forget_between(Views& views, Blocks& blocks, view_number after, view_number
 
 } // namespace
 
+/// Rebuilds the state from the ledger's last block and the vote log (S16.1). If a recovery plan
+/// ends this epoch, the stored votes and certificates are skipped, because they may be of
+/// blocks that the plan has given up. The plan's block counts as final instead.
 machine::machine(settings chosen, recovered from_storage)
     : settings_(std::move(chosen)), executed_(std::move(from_storage.tip)),
       peers_(std::max<std::size_t>(settings_.nodes.lanes, self() + 1)),
@@ -193,12 +208,15 @@ void machine::on(const received& event) {
   }
   if (event.epoch == epoch) {
     peer->heard_ms = now_.monotonic_ms;
-    // S26.4: it has ignored what this node sent while it was in the old epoch.
+    // S26.4: a peer that was still in the old epoch has ignored our greeting, so we repeat it.
+    // If this is its first message (`before` is 0), we cannot know where it was. We then repeat
+    // it if this machine has begun at the end of an epoch.
     if (before < epoch && (before > 0 || executed_.block->content.closes)
         && settings_.nodes.votes(event.sender))
       greet(event.sender);
   }
-  // S28.3: a faulty peer may forward parts of this epoch, but nobody would send the rest.
+  // S28.3: honest peers send a retired node nothing of this epoch. A faulty peer could pass on
+  // a part, and the node would wait for the rest for ever. So it only serves ranges.
   if (settings_.retired && !std::holds_alternative<fetch_range>(event.message))
     return read_other_epoch(event);
   if (!is_about_history(event.message)) {
@@ -211,7 +229,9 @@ void machine::on(const received& event) {
   std::visit([&](const auto& message) { read(event.sender, message); }, event.message);
 }
 
-/// S26.2: views are numbered in each epoch, so only the height has a meaning here.
+/// S26.2: handles a message that does not count in this epoch. Views are numbered in each
+/// epoch, so those of a status have no meaning here. Heights continue, and we note the
+/// sender's, to know whom to ask for blocks.
 void machine::read_other_epoch(const received& x) {
   const auto* theirs = std::get_if<status>(&x.message);
   if (!theirs) return;
@@ -230,8 +250,10 @@ void machine::on(const peer_up& x) {
   greet(x.peer);
 }
 
-/// S16.3: the peer's vote log may be an older copy. So it first learns what is final and how it
-/// has voted since.
+/// S16.3: helps a peer to find out whether its disk was replaced by an older copy, which it
+/// cannot see by itself. We send the highest finalization, then the peer's own votes above it.
+/// If its vote log lacks one of them, it stops voting (`check_own_log`). The status comes last,
+/// because the peer waits for the statuses of a quorum before it signs anything.
 void machine::greet(node_index peer) {
   if (last_finalization_) emit(send{peer, *last_finalization_});
   std::size_t sent = 0;
@@ -311,6 +333,8 @@ void machine::on(const executed& event) {
   resume_after_ms_ = event.resume_after_ms;
   resume_ms_.reset();
   const auto& moved = executed_.block->content.cut;
+  // S11 W1: the lanes that this block has moved, or that have more batches now. The last term
+  // keeps those from counting twice to which both apply.
   busy_lanes_ = moved.size() + lanes_beyond(executed_.full_cut) - lanes_beyond(moved);
   attest(event.height, event.execution, executed_.block->content.time_ms - before_ms);
   // S10.4: prune only now. finalized_view_ is at least `view`, so no vote follows for these
@@ -378,7 +402,8 @@ void machine::read(node_index sender, const vote& ballot) {
                           || ballot.kind == item_kind::finalize;
   if (!known_kind || !settings_.nodes.votes(ballot.signer)) return; // S24.3
   if ((ballot.kind == item_kind::nullify) != ballot.subject.is_zero()) return;
-  // S16.4 applies to views beyond the window of S4.3, too.
+  // S16.4: after a restore from an old copy, the lost votes of this node can be far above its
+  // frontier. So it checks its own votes also beyond the window of S4.3.
   if (ballot.signer == self() && ballot.position > finalized_view_
       && !in_window(ballot.position) && !silent()
       && note_signature(sender, settings_.keys.check(ballot)))
@@ -389,7 +414,9 @@ void machine::read(node_index sender, const vote& ballot) {
   if (first != votes_of(at, ballot.kind).end() && first->second.subject == ballot.subject)
     return; // S4.1
   if (first != votes_of(at, ballot.kind).end() && at.reported.contains(ballot.signer)) return;
-  // S4.4. Only from its signer, so that a forged vote cannot take the place.
+  // S4.4: a vote for a block that is notarized already matters only as evidence, so it is kept
+  // without the cost of verifying it. It must come from its signer. Otherwise a faulty peer
+  // could send a forged one first, and take the signer's entry in `late`.
   if (sender == ballot.signer && is_late(at, ballot) && at.late.emplace(sender, ballot).second)
     return;
   if (!note_signature(sender, settings_.keys.check(ballot))) return; // S4.1
@@ -410,7 +437,8 @@ void machine::read(node_index sender, const certificate& x) {
 void machine::read(node_index sender, const status& x) {
   if (x.unheard.size() > settings_.nodes.size) return; // S3.1
   auto& peer = peers_[sender];
-  // S16.3: a peer with a higher finalized view knows votes of this node that it has not sent.
+  // S16.3: a peer greets us only with our votes above its own finalized view. If that view is
+  // above ours, we may have lost votes between the two, so its greeting does not count yet.
   if (x.finalized_view <= finalized_view_ && !std::exchange(peer.greeted, true))
     greeted_ = settings_.nodes.has_quorum(
         [&](node_index i) { return i == self() || peers_[i].greeted; });
@@ -445,6 +473,9 @@ void machine::read(node_index sender, const fetch_range& x) {
   emit(serve_range{sender, x.from});
 }
 
+/// A range is the answer to `catch_up`, or what the source of an observer passes on unasked
+/// (S31.6). Only the source may leave a gap below its blocks. They are then held until
+/// `catch_up` has filled it.
 void machine::read(node_index sender, const fetched_range& message) {
   if (message.blocks.empty()) return;
   const auto& last = *message.blocks.back();
@@ -454,6 +485,7 @@ void machine::read(node_index sender, const fetched_range& message) {
     if (is_passed_on)
       subscription_->passed_height = std::max(subscription_->passed_height, height);
   };
+  // Blocks that are final here already count as passed on, without being verified again.
   note_passed(std::min(last.content.height, final_height()));
   if (message.finalization.kind != item_kind::finalize || message.finalization.block != last.id
       || message.finalization.view != last.content.view
@@ -499,8 +531,10 @@ bool machine::is_planned(const sealed_block& block) const {
   return settings_.recovery && settings_.recovery->block->id == block.id;
 }
 
-/// S17.2. An old copy can have genuine finalizations of blocks that a plan has given up
-/// (S30.5).
+/// S17.2: whether the last block of the range is final. Usually its finalization proves that.
+/// But if a recovery ends this epoch, an old copy of a node can have genuine finalizations of
+/// blocks that the plan has given up. So above the plan's `final_height`, only the plan's own
+/// block counts (S30.5).
 bool machine::proves_final(node_index sender, const fetched_range& range) {
   const auto& last = *range.blocks.back();
   if (is_planned(last)) return true; // S30.4
@@ -614,8 +648,9 @@ void machine::settle_evidence(const block& final_one) {
   }
 }
 
-/// Whether `x` may still be observed here. Bounds `told_`, whatever evidence leaders put into
-/// blocks.
+/// Whether this node could still find this offence by itself. Only then must `reported_`
+/// remember that the chain has it already. This bounds `reported_`, whatever evidence faulty
+/// leaders put into their blocks.
 bool machine::may_be_observed(const offence& x) const {
   if (!settings_.nodes.votes(x.signer)) return false;
   if (!x.of_lane)
@@ -636,6 +671,10 @@ void machine::add_vote(const vote& x) {
   if (certificate.votes.size() >= settings_.nodes.quorum()) add_certificate(certificate, true);
 }
 
+/// All certificates enter here: received, restored, or built from single votes. Their votes are
+/// also noted one by one, because each can be evidence, or a lost vote of this node. False if
+/// the certificate is old, known or invalid, or if its view has one of this kind for another
+/// block.
 bool machine::add_certificate(const certificate& certificate, bool verified) {
   if (certificate.view <= executed_.block->content.view) return false;
   if (const auto* at = find_view(certificate.view)) { // known already: do not verify it again
@@ -737,6 +776,8 @@ void machine::observe_from_now_on(std::string reason) {
 
 // --- the rules
 
+/// Applies the rules until none changes anything, because one step can enable the next. For
+/// example, our own vote completes a notarization, which starts a view that we lead.
 void machine::advance() {
   for (bool moved = true; moved && !halted_;) {
     moved = advance_frontier();
@@ -790,7 +831,9 @@ std::int64_t machine::gather_until_ms() const {
   return *work_since_ms_ + max_wait_ms * pace_.load_percent / 100;
 }
 
-/// S11 W1: under load, the leader waits briefly for more batches.
+/// S11 W1: whether the leader should wait for more batches. A busy mesh would otherwise spend
+/// its time on the votes for small blocks. The leader waits until it has executed the parent
+/// and as many lanes have batches as were busy before, but at most until `gather_until_ms`.
 bool machine::gathers(const held_block& parent) const {
   return now_.monotonic_ms < gather_until_ms()
          && (parent.block->id != executed_.block->id
@@ -863,13 +906,20 @@ void machine::propose(const parent_choice& choice, std::vector<lane_tip> cut) {
   emit(broadcast{with_justification(block)});
 }
 
-/// What an honest leader puts into the child of `parent` (S22, S23).
+/// What an honest leader puts into `closes` of the child of `parent` (S22, S23). That is
+/// nothing while no voter set is sealed. The first block after the sealing closes the epoch,
+/// and names the next voter set. All its descendants are flush blocks, which also name that
+/// first block.
 std::optional<closing> machine::closing_after(const sealed_block& parent) const {
   const auto& before = parent.content;
   if (!ends_epoch(before)) return sealed_ ? std::optional(closing{*sealed_, {}}) : std::nullopt;
   return before.is_flush() ? before.closes : closing{before.closes->next, parent.id};
 }
 
+/// S22.2, S23.1: whether `closes` is what this node would have put there itself. Otherwise a
+/// faulty leader could appoint the next voters. But the leader may have executed a sealing that
+/// this node has not reached yet. So an unexpected closing block is invalid only when this node
+/// has executed the height that the block claims.
 machine::validity machine::judge_closing(const block& x, const sealed_block& parent) const {
   if (!x.closes) return ends_epoch(parent.content) ? validity::never : validity::valid; // S23.1
   if (!x.cut.empty()) return validity::never;                                           // S22.1
@@ -1069,7 +1119,10 @@ void machine::follow_finalization() {
   if (finalized_view_ > executed_.block->content.view) extend_final_chain(finalized_block_);
 }
 
-/// S23.2: flush blocks are never delivered. Their finalization is the closing block's proof.
+/// S23.2: the newest block that must be executed if `final_block` is final. That is the block
+/// itself, unless it is a flush block. These are never executed, and only prove that the
+/// closing block is final. The first such proof, or the closing block's own, is kept in
+/// `closed_`.
 digest machine::last_to_deliver(const digest& final_block) {
   const auto* block = find_block(final_block);
   if (!block || !ends_epoch(block->block->content)) return final_block;
@@ -1080,6 +1133,10 @@ digest machine::last_to_deliver(const digest& final_block) {
 }
 
 /// S10.1: appends `final_block` and its ancestors to the chain of final blocks.
+///
+/// It follows the parent digests down to the end of that chain. If a block is missing on the
+/// way, it appends nothing; `advance` calls it again after the next event. If the way leads
+/// past the end of the chain, two final blocks conflict, and the node halts.
 void machine::extend_final_chain(const digest& final_block) {
   std::vector<digest> path;
   for (auto id = last_to_deliver(final_block); id != final_tip();) {
@@ -1133,6 +1190,10 @@ machine::held_block& machine::hold(const block_ptr& block) {
       .first->second;
 }
 
+/// A block lists only the lanes that it moves, so its full cut depends on its ancestors. This
+/// finds the nearest ancestor whose full cut is known, and computes those of the blocks from
+/// there up to `block`. False if an ancestor is missing, or if a cut names a lane that does not
+/// exist.
 bool machine::resolve_cut(held_block& block) {
   std::vector<held_block*> unresolved;
   auto* at = &block;
@@ -1159,8 +1220,9 @@ bool machine::resolve_cut(held_block& block) {
   return true;
 }
 
-/// S7.7: asks the mempool for the block's batches: once for a proposal, and once more when the
-/// block is certified, because forked batches are stored only then (S1.7).
+/// S7.7: asks the mempool for the batches of a block: once for a proposal, and once more when
+/// the block is certified. If a lane has forked, the mempool stores the other branch only for a
+/// certified block (S1.7). So a block whose batches were `invalid` is asked for again, too.
 void machine::require(held_block& block, bool certified) {
   if (block.batches == batches_state::ready || block.batches == batches_state::asked_certified)
     return;
@@ -1241,27 +1303,32 @@ bool machine::has_new_batches(const parent_choice& choice) const {
          && lanes_beyond(parent->second.full_cut) > 0;
 }
 
-/// S22.3.
+/// S22.3: the next voter set is sealed, and no block up to this parent has closed the epoch.
 bool machine::must_close(const parent_choice& choice) const {
   const auto parent = blocks_.find(choice.block);
   return sealed_ && parent != blocks_.end() && !ends_epoch(parent->second.block->content);
 }
 
-/// The clocks differ, so the wait ends at the earlier of two times: by the time of the block,
-/// and from now.
+/// Turns the executor's `resume_after_ms_` into a time of the monotonic clock. The wait counts
+/// from the time of the executed block, which is by its leader's clock. That clock can be ahead
+/// of ours, so the wait never begins later than now.
 void machine::plan_resume() {
   constexpr std::int64_t max_credit_wait_ms = 2000, usual_skew_ms = 200;
   if (!resume_after_ms_ || settings_.retired) return;
   const auto age_ms = now_.wall_ms - executed_.block->content.time_ms;
   auto wait_ms =
       *std::exchange(resume_after_ms_, std::nullopt) - std::max<std::int64_t>(age_ms, 0);
-  // S33.3: after a block from the future, only more blocks bring credit back.
+  // S33.3: a short wait is one for credit, which returns as the time of blocks advances. After
+  // a block from the future, that time stands still, and only more blocks bring credit back.
+  // Waiting would not help then.
   if (wait_ms < max_credit_wait_ms && age_ms < -usual_skew_ms)
     wait_ms = std::min(wait_ms, settings_.gather_ms / 2);
   resume_ms_ = now_.monotonic_ms + wait_ms;
 }
 
-/// S11 W3.
+/// S11 W3: a deferred operation can run now. Only a block runs it, so the mesh needs one even
+/// without new batches. A final block that is not executed yet may run it, so this waits for
+/// those.
 bool machine::must_resume(const parent_choice& choice) const {
   const auto parent = blocks_.find(choice.block);
   return resume_ms_ && now_.monotonic_ms >= *resume_ms_
@@ -1269,8 +1336,10 @@ bool machine::must_resume(const parent_choice& choice) const {
          && !ends_epoch(parent->second.block->content);
 }
 
-/// Whether the block, or an ancestor that is not final, can change a table. With a backlog, an
-/// empty block can (S33.5).
+/// S11 W2: whether the block, or an ancestor that is not final, can change a table. Such a
+/// block may have missed its own finalization. It then becomes final only through a later
+/// block, so the mesh must not go idle. A missing block counts, because it may have batches.
+/// While operations are deferred, an empty one counts, too, because it can run them (S33.5).
 bool machine::has_open_suffix(const parent_choice& choice) const {
   const bool has_backlog = resume_after_ms_ || resume_ms_;
   for (auto at = choice; at.view > finalized_view_;) {
@@ -1314,6 +1383,8 @@ std::int64_t machine::nullify_deadline() const { // S12.1, S13
   return since + backoff((at && at->proposal ? 3 : 2) * settings_.delta_ms);
 }
 
+/// The owner keeps only one alarm, so this sets it to the earliest time at which a rule can
+/// apply without another event.
 void machine::schedule() {
   auto next = next_status_ms_;
   const auto consider = [&next](std::int64_t at) { next = std::min(next, at); };
@@ -1366,7 +1437,9 @@ void machine::send_status() { // S14.1
   next_status_ms_ = now_.monotonic_ms + (work_since_ms_ ? settings_.delta_ms : idle_ms);
 }
 
-/// S14.2: sends a peer what it lacks, at most once per Δ.
+/// S14.2: sends a peer what its status shows that it lacks, at most once per Δ. Votes and
+/// proposals are broadcast only once, and can be lost even while a link is up. Without this
+/// repetition, a few lost votes could stop the mesh.
 void machine::push_to(node_index index, const status& theirs) {
   auto& peer = peers_[index];
   if (!settings_.nodes.votes(self()) || !settings_.nodes.votes(index)) return; // S31.1
@@ -1435,7 +1508,10 @@ block_height machine::claimed_height() const {
   return claims[settings_.nodes.faulty()];
 }
 
-/// S16.7. A voter without its key may have lost blocks, too.
+/// S16.7: whether peers confirm that this node has all blocks, so that it may serve clients
+/// after a loss of data. That needs f + 1 voters that are not ahead of it, or all other voters.
+/// Those without their vote key do not count towards the f + 1, because they may have lost
+/// blocks, too.
 bool machine::is_up_to_date() const {
   const auto height = executed_.block->content.height;
   // The only voter has nobody to ask. If it has lost its votes and all blocks, it needs a
@@ -1474,7 +1550,9 @@ machine::range_source machine::next_range_source() const {
   return found;
 }
 
-/// S17.1: requests final blocks from one peer at a time.
+/// S17.1: requests final blocks from one peer at a time. It is normal that a peer is slightly
+/// ahead, because the votes for its newest blocks are still on their way to us. So unless the
+/// gap is large, or cannot close by itself, we wait for Δ first.
 void machine::catch_up() {
   range_due_ms_.reset();
   if (range_asked_ms_ && now_.monotonic_ms >= *range_asked_ms_ + 4 * settings_.delta_ms) {
@@ -1529,7 +1607,9 @@ void machine::attest_again() {
   send_due_attestation();
 }
 
-/// S37.4. `attested` has this node's own digest.
+/// S37.4: collects attestations that agree with this node's own digest, as `attested` does.
+/// Those of a quorum for one height form a head, which proves all receipts up to this height to
+/// outsiders.
 void machine::add_to_head(const signed_item& attested) {
   const auto height = attested.position;
   if (height <= head_height()) return;
@@ -1569,7 +1649,9 @@ void machine::attest(block_height height, const digest& execution, std::int64_t 
   }
 }
 
-/// S10.6: halts if f + 1 nodes have another digest.
+/// S10.6: compares a peer's result with our own, and halts if f + 1 nodes agree on another one.
+/// One of them is honest, so our tables are the wrong ones. The signature is verified only if
+/// it matters: if the digest differs, or if it can become part of a new head.
 void machine::compare_attestation(node_index sender, const signed_item& attested) {
   const auto height = attested.position;
   const auto& execution = attested.subject;

@@ -1,7 +1,43 @@
-// Consensus in one epoch. The rules are in actors/consensus/PROTOCOL.md, and the source names
-// the rule at each check. Pure: events in, effects out. The owner (the consensus actor, or the
-// simulator) must carry out the effects in order, because each `persist` comes before the sends
-// that depend on it (S15).
+// Consensus in one epoch: the nodes agree on one chain of blocks, although up to f of them are
+// faulty. actors/consensus/PROTOCOL.md has the rules and their proof, and the source names the
+// rule at each check. Pure: events in, effects out. Owned by the consensus actor or the
+// simulator, which replaces it in each epoch; one thread.
+//
+// `handle` has two steps. First `on` or `read` checks the event, and records what it says in
+// `views_`, `blocks_` and `peers_`. Then `advance` tries the rules (`try_notarize` and so on)
+// until none applies. The rules read only this state, so messages can arrive in any order. A
+// proposal that comes before its parent stays in its view, and is examined again after each
+// event.
+//
+// A block passes these stages:
+// - held: it is in `blocks_`. That alone does not mean that it is valid.
+// - notarized: a quorum has accepted it. This clears its view, and `frontier_` moves on.
+// - final: it or a descendant has a finalization. It enters `final_chain_` when all its
+//   ancestors are here, so that chain can end far below `finalized_block_`.
+// - delivered: its batches are stored, and the executor has got it.
+// - executed: it is in the ledger, and becomes `executed_`. Its view is forgotten.
+//
+// The node is in one of four states, and signs only in the second:
+// - listening: after a start, until a quorum has greeted it (`greeted_`).
+// - voting.
+// - observing: it is no voter, its votes were lost, or a recovery ends the epoch
+//   (`observe_only_`). It still follows the chain.
+// - halted: it has proof that more than f nodes are faulty, or that its own tables are wrong
+//   (`halted_`). It ignores all further events.
+//
+// Invariants between two events, unless it has halted:
+// - The view of `executed_` <= `finalized_view_` < `frontier_`.
+// - `final_chain_` continues `executed_` without a gap, and all its blocks are in `blocks_`.
+//   The executor has got the first `delivered_` of them.
+// - In one view, the node signs at most one proposal and one vote of each kind, and never both
+//   `nullify` and `finalize`.
+//
+// The last one must also hold across crashes. So the owner must carry out the effects in order:
+// each `persist` comes before the sends that depend on it (S15). Suppose that a node sent
+// finalize(7) and crashed before this vote was on disk. After the restart, its timer could
+// expire in view 7, and it would sign nullify(7). Together with f faulty nodes, it could
+// complete both certificates. Some nodes would then execute the block of view 7, while the next
+// leader leaves it out.
 #pragma once
 
 #include "actors/machines/consensus/pace.hpp"
@@ -165,7 +201,10 @@ public:
 private:
   void describe_views(introspection::consensus_report& report) const;
   void describe_peers(introspection::consensus_report& report, std::int64_t now_ms) const;
+  /// `wait`: something is missing that can still arrive. `never`: the block is invalid.
   enum class validity : std::uint8_t { valid, wait, never };
+  /// What the mempool has been asked about the batches of a block, and its answer; see
+  /// `require`.
   enum class batches_state : std::uint8_t { unknown, asked, asked_certified, ready, invalid };
 
   /// A block that is not yet executed, or the last executed one.
@@ -242,6 +281,7 @@ private:
     bool is_late = false;
   };
 
+  /// A missing block that is requested by its digest, from one peer after the other.
   struct wanted_block {
     std::int64_t asked_ms = 0;
     node_index next_peer = 0;
@@ -256,6 +296,7 @@ private:
     auto operator<=>(const offence&) const = default;
   };
 
+  /// The result of `next_range_source`. Both members are empty if no peer claims more blocks.
   struct range_source {
     std::optional<node_index> peer;
     std::optional<std::int64_t> free_ms; ///< no peer now; try again then

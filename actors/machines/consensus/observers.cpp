@@ -1,6 +1,12 @@
 // The part of `machine` by which nodes without a vote follow the chain: each subscribes to one
 // voter, its source, which passes on what is final. The rules are S31.5 to S31.7 in
 // actors/consensus/MEMBERSHIP.md.
+//
+// If each voter sent its batches to each observer, its upload would grow with their number. The
+// price of a single source is that it can be faulty. It cannot forge anything, but it can
+// withhold blocks while its status looks healthy. So the observer compares what the source has
+// passed on with the heights that the other voters report, and changes to another if it is
+// late.
 #include "actors/machines/consensus/machine.hpp"
 
 #include <algorithm>
@@ -37,7 +43,9 @@ void machine::set_subscription(node_index peer, bool subscribes) {
   if (head_) emit(send{peer, head_message{*head_}});
 }
 
-/// A block without a finalization of its own waits for the descendant that has one.
+/// Sends delivered blocks to the subscribers. These accept only a range that ends with a
+/// finalization. So a block without one of its own waits in `unproven_` for the descendant that
+/// has one.
 void machine::pass_on(const deliver& delivered) {
   if (unproven_.size() >= max_passed_blocks) unproven_.erase(unproven_.begin());
   if (delivered.proof)
@@ -68,7 +76,9 @@ void machine::read(node_index sender, const head_message& message) {
   if (heads.size() > max_waiting_heads) heads.erase(heads.begin());
 }
 
-/// A head covers all heights below, so only the newest executed one is verified.
+/// The source's heads wait until this node has executed their height, because only then can it
+/// compare the digests. A head covers all heights below, so only the newest of those is
+/// verified.
 void machine::compare_passed_head() {
   auto& heads = subscription_->heads;
   const auto end = heads.upper_bound(executed_.block->content.height);
@@ -95,8 +105,12 @@ bool machine::lags(node_index voter) const {
   return height && voters_height_ > max_source_lag && *height < voters_height_ - max_source_lag;
 }
 
-/// Consecutive numbers have different first choices. Nodes with the same first choice have
-/// different second ones, so the subscribers of a failed voter spread over the others.
+/// The voter that this node should follow: the first in its own order that has no pause, or
+/// else the one whose pause ends first.
+///
+/// The order spreads the observers over the voters. Consecutive numbers have different first
+/// choices. Nodes with the same first choice have different second ones, so the subscribers of
+/// a failed voter do not all move to the same other one.
 std::optional<node_index> machine::best_source() const {
   const auto& voters = settings_.nodes.voters;
   const auto n = voters.size();
@@ -124,8 +138,13 @@ block_height machine::reported_by_voters(block_height status::*height) const {
   return *honest;
 }
 
-/// Called with each status. Blocks that other voters have supplied (S17) do not count, because
-/// they would hide a source that passes on nothing.
+/// Decides whether the source is late; called with each status. A deadline notes what f + 1
+/// voters have reported. Within 2Δ, the source must pass on these blocks, and this node must
+/// have their batches and a head. When that has happened or the time is over, the next deadline
+/// begins.
+///
+/// Blocks that other voters have supplied (S17) do not count, because they would hide a source
+/// that passes on nothing.
 void machine::check_source() {
   const auto executed = executed_.block->content.height, complete = executed + delivered_;
   voters_height_ = reported_by_voters(&status::finalized_height);

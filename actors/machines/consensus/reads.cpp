@@ -1,5 +1,10 @@
 // The part of `machine` that says how fresh the tables are. The rules are in
 // actors/consensus/READS.md.
+//
+// A client gets its receipt from node A and then reads at node B, which may not have executed
+// this block yet. A may even be the only node that knows that the block is final. So B asks the
+// voters for their newest notarized block, not for their height, and waits until it has
+// executed as far as a quorum of the replies.
 #include "actors/machines/consensus/machine.hpp"
 
 #include <algorithm>
@@ -23,6 +28,8 @@ void machine::read(node_index sender, const read_reply& reply) {
   read_round_->keep_lowest(sender, reply.view);
 }
 
+/// A voter can name a notarized block that is abandoned later, and that this node never
+/// executes. Its next reply is then lower, and must replace the first.
 void machine::read_round::keep_lowest(node_index voter, view_number view) { // S35.5
   auto& lowest = views.try_emplace(voter, view).first->second;
   lowest = std::min(lowest, view);
@@ -59,8 +66,10 @@ std::optional<std::uint64_t> machine::open_read_round() const {
 
 // --- S36: staleness
 
-/// Under load, each status is ahead of this node. So a newer one does not replace one that
-/// waits.
+/// S36.1: once this node has stored the height in a peer's status, it is in sync with the peer
+/// as of the time when that status arrived. Until then the status waits in `unreached`. Under
+/// load, each status is ahead of this node. If a newer one replaced the one that waits, none
+/// would ever be reached.
 void machine::note_reported_height(peer_record& peer, block_height height) {
   if (!peer.unreached) peer.unreached = {height, now_.monotonic_ms};
   note_reached_height(peer);
@@ -74,7 +83,8 @@ void machine::note_reached_height(peer_record& peer) {
   peer.level_ms = std::exchange(peer.unreached, std::nullopt)->at_ms;
 }
 
-/// S36.1.
+/// S36.1: the latest time as of which this node is in sync with a quorum, including itself.
+/// None until a quorum has reported.
 std::optional<std::int64_t> machine::level_ms() const {
   std::vector<std::optional<std::int64_t>> times;
   for (const auto voter : settings_.nodes.voters)

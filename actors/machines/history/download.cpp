@@ -4,7 +4,8 @@
 
 namespace tallymesh::history {
 
-/// A pause doubles until the peer sends a valid copy.
+/// How long a peer is avoided if it lacks an item, and if it is silent or sends false data. Its
+/// pause doubles each time, until it sends a valid copy.
 static constexpr std::int64_t unable_pause_ms = 500, failed_pause_ms = 30'000,
                               max_pause_ms = 120'000;
 
@@ -42,12 +43,16 @@ void download::avoid(node_index peer, std::int64_t min_pause_ms, std::int64_t no
 bool download::may_ask(node_index peer, bool is_next, std::int64_t now_ms) {
   const auto& state = peers_[peer];
   if (is_next && lacking_.contains(peer)) return false;
-  // Otherwise each item with erased content would wait for the pauses of those that have none.
+  // If the next item lacks content, we may need an answer from every voter (S41.5). So a peer
+  // that pauses only because it has lacked earlier items is asked at once. Otherwise each item
+  // with erased content would wait for the end of these pauses.
   const bool is_awaited = is_next && !lacking_.empty() && !unable_.contains(peer);
   return state.avoided_until_ms <= now_ms || (is_awaited && !state.has_failed);
 }
 
-/// Each peer gets the same time, so a slow one gets few requests.
+/// Chooses the peer whose answers have taken the least time in total. Each peer thus gets the
+/// same time, so a slow one gets few requests. A request is charged in advance with the time of
+/// the peer's last answer, or the whole window would go to one peer; `take` corrects this.
 std::optional<node_index> download::choose(bool is_next, std::int64_t now_ms) {
   std::optional<node_index> best;
   for (const auto peer : sources_)
@@ -56,7 +61,9 @@ std::optional<node_index> download::choose(bool is_next, std::int64_t now_ms) {
       best = peer;
   if (!best) return best;
   auto& chosen = peers_[*best];
-  for (auto& [peer, state] : peers_) // who was not available saves no time for later
+  // A peer that was paused or down has used less time. It must not get all requests on its
+  // return.
+  for (auto& [peer, state] : peers_)
     state.busy_ms = std::max(state.busy_ms, chosen.busy_ms);
   chosen.busy_ms += chosen.last_ms;
   return best;
@@ -65,7 +72,7 @@ std::optional<node_index> download::choose(bool is_next, std::int64_t now_ms) {
 std::vector<request> download::poll(std::int64_t now_ms) {
   std::set<node_index> silent;
   for (const auto& [number, each] : transfers_)
-    // A request can wait behind the others.
+    // A request can wait at the peer behind our others, so each answer restarts its timeout.
     if (each.asked_ms
         && std::max(*each.asked_ms, peers_[each.source].heard_ms) + timeout_ms <= now_ms)
       silent.insert(each.source);
@@ -118,7 +125,9 @@ void download::take(node_index sender, fetched_history answer, std::int64_t now_
   }
   auto& peer = peers_[sender];
   peer.heard_ms = now_ms;
-  // Peers choose the number of blocks and their finalization, so none may get all requests.
+  // For blocks, the peer chooses how many it sends, and whether it adds their finalization. A
+  // faulty one could answer quickly with little, and so get all requests. So such an answer
+  // counts as at least 500 ms.
   const std::int64_t min_ms = next_.type == history_item::kind::chunk ? 1 : 500;
   const auto taken_ms = std::max(now_ms - *std::exchange(each.asked_ms, std::nullopt), min_ms);
   peer.busy_ms += taken_ms - (each.content.empty() ? peer.last_ms : 0);
@@ -148,6 +157,9 @@ bool download::finish_item() {
 
 bool download::advance(const std::function<copy_state(bytes_view)>& verify, std::int64_t now_ms,
                        const std::function<bool()>& is_ordered) {
+  // S41.5: after a mesh has grown, too few voters may have the item to provide the witnesses.
+  // The copies so far are then enough if all voters have answered, and the chain explains what
+  // is missing.
   const auto is_best_copy = [&] { return is_ordered && have_all_answered() && is_ordered(); };
   const auto at = transfers_.find(next_.number);
   if (at == transfers_.end() || !at->second.is_complete()) {

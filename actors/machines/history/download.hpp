@@ -1,5 +1,20 @@
 // Gets numbered items from peers, in their order and in parts, and decides whom to ask (S40.3,
 // S40.4). The caller verifies each copy. Pure; owned by the actor `history`.
+//
+// An item is a chunk of a checkpoint, or a series of old blocks. Several are requested at once,
+// each from one peer. But only the *next* one, with the lowest number, can be verified, because
+// its proof follows from the one before. A transfer is requested part by part until it is
+// complete. Then `advance` passes it to the caller, and one of three things happens:
+// - The copy is complete, and the item is finished.
+// - It is invalid. Its sender is avoided for a while, and another peer is asked.
+// - It is valid, but has digests in place of some content. Another peer is asked, too.
+//
+// The third case exists because erasures leave only digests. A faulty peer could use that to
+// withhold any row: it sends the row's digest, which verifies, and the node would lack the row
+// for good. So content counts as erased only when enough peers lack it, usually f + 1.
+//
+// Memory is bounded: there are at most `window` transfers, and only the next item can grow
+// beyond one part.
 #pragma once
 
 #include "messages/protocol/wire.hpp"
@@ -46,9 +61,9 @@ public:
 
 private:
   struct peer_state {
-    std::int64_t busy_ms = 0; ///< the time of its answers; the lowest is asked next
+    std::int64_t busy_ms = 0; ///< the total time of its answers; the lowest is asked next
     std::int64_t last_ms = 1, heard_ms = 0, avoided_until_ms = 0, pause_ms = 0;
-    bool has_failed = false; ///< it is avoided for more than lacking an item
+    bool has_failed = false; ///< its pause is for a failure, not for lacking an item
   };
   struct transfer {
     node_index source = 0;

@@ -1,4 +1,9 @@
 // Which voters hold which blocks, as each has told (S41.7). Pure; owned by the actor `history`.
+//
+// A block can be fetched only while some voter has it, and a node that has joined from a
+// checkpoint lacks the old ones at first. If the founders were replaced one after the other,
+// the last copy of a block could leave with one of them unnoticed. So operators are shown which
+// blocks are scarce, and who has their last copy.
 #pragma once
 
 #include "messages/protocol/wire.hpp"

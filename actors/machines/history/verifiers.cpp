@@ -76,7 +76,8 @@ std::optional<checkpoint_id> offers::choose(std::size_t witnesses,
   for (const auto& [voter, served] : served_)
     for (const auto& each : served)
       if (each > newest && sources_of(each).size() >= witnesses) newest = each; // S40.2
-  // Some voters are only out of reach, or have not answered yet.
+  // Too few voters offer the checkpoint that is partly loaded. If the alternative is older,
+  // they are probably only out of reach or have not answered yet, so we wait.
   return begun && newest < begun ? std::nullopt : newest;
 }
 
@@ -87,7 +88,8 @@ std::size_t offers::without_any() const {
 
 // --- chunk_verifier
 
-/// The digest does not cover them, and peers would blame this node for false ones.
+/// The digest of a chunk does not cover its signatures, and peers would blame this node for
+/// false ones. A valid handover also adds the keys of the next epoch, which later chunks need.
 bool chunk_verifier::has_valid_signatures(const checkpoint_part& part) {
   if (const auto* ended = std::get_if<handover>(&part))
     return std::ranges::all_of(ended->proof.blocks,
@@ -150,7 +152,9 @@ bool block_verifier::read_results(proven_blocks& copy, std::vector<verified_bloc
   return true;
 }
 
-/// Moves `cut` to the block.
+/// Verifies the batches that the block adds to `cut`, and advances `cut` to the block's. Each
+/// lane comes from its tip backwards, because the block names the tip, and each batch its
+/// parent.
 bool block_verifier::read_batches(proven_blocks::entry& copy, std::vector<lane_tip>& cut,
                                   verified_block& out) const {
   cut = with_all_lanes(cut, keys_.lanes(out.block->content.epoch));
@@ -186,7 +190,9 @@ void block_verifier::merge(std::vector<verified_block> other) {
         batch = merge_erased(*batch, *other[i].batches[k]);
     if (!block.finalization) block.finalization = std::move(other[i].finalization);
   }
-  // Only one peer vouches for the later ones.
+  // The blocks beyond the shorter copy are missing in that copy. If one of them lacked content,
+  // the caller would count a witness that has never sent it. So the result ends before such a
+  // block.
   gathered_.erase(
       std::find_if(gathered_.begin() + std::ssize(other), gathered_.end(), lacks_content),
       gathered_.end());
@@ -204,8 +210,10 @@ copy_state block_verifier::verify(bytes_view encoded) {
   for (std::size_t i = 0; has_batches && i < blocks.size(); ++i)
     if (!read_batches(copy->blocks[i], cut, blocks[i])) return copy_state::invalid;
   merge(std::move(blocks));
+  // Erasures find the result of an action by its sources, the rows that it has read. A result
+  // that came without them could never be erased, so it is concealed now.
   for (auto& block : gathered_)
-    for (auto& each : block.result.receipts) // without its sources, no erasure would find it
+    for (auto& each : block.result.receipts)
       if (has_partial_result(each.events)) conceal_result(each.events);
   return std::ranges::any_of(gathered_, lacks_content) ? copy_state::lacks_content
                                                        : copy_state::complete;

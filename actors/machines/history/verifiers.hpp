@@ -1,5 +1,15 @@
 // Verify what peers send of a checkpoint (S40) and of old blocks (S41), and merge copies that
 // lack erased content. Pure; owned by the actor `history`.
+//
+// Each verifier starts from one digest that the node trusts, and follows the digests from
+// there: forwards from chunk to chunk, or backwards from the root of the log. These digests are
+// the same with and without erased content, so two valid copies can differ. A verifier keeps
+// the most complete content of all copies until the caller takes it; download.hpp decides how
+// many copies are needed.
+//
+// Digests do not cover signatures, so those are verified, too. Otherwise a faulty peer could
+// send a true block with a false signature. This node would store it and serve it later, and
+// its peers would take it for faulty.
 #pragma once
 
 #include "actors/machines/history/download.hpp"
@@ -55,6 +65,8 @@ private:
   std::map<node_index, std::vector<checkpoint_id>> served_;
 };
 
+/// Verifies the chunks of a checkpoint in their order. The digest of each covers that of the
+/// next (S39.3).
 class chunk_verifier {
 public:
   /// `rest`: the digest of the chunks that are left. `keys`: with the handovers before them.
@@ -80,6 +92,9 @@ struct verified_block {
   std::vector<batch_ptr> batches; ///< in the order of execution
 };
 
+/// Verifies old blocks without executing them (S41.1). A path leads from the root of the log to
+/// the last execution. Each execution names the one before it and its block, and the block
+/// names its batches.
 class block_verifier {
 public:
   /// `log_root`: at the height of `item`. `cut_before`: of the block before its first one.

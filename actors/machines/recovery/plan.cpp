@@ -8,7 +8,9 @@ namespace tallymesh::recovery {
 
 namespace {
 
-/// S30.3: weeks of failed views. A made-up block must not use up the numbers of views.
+/// S30.3: how many views a block without a certificate may skip; as many as fail in weeks. The
+/// chain continues from the view of the base, so a made-up block with a huge view could use up
+/// the numbers.
 constexpr view_number max_uncertified_views = 1 << 20;
 
 error refusal_of(const statement& statement, errc code, const std::string& problem) {
@@ -29,6 +31,8 @@ struct candidate {
   std::vector<block_ptr> pending; ///< from the source's ledger to `block`
 };
 
+/// Works in three passes: it checks the authors, pools the verified certificates, blocks and
+/// batches of all statements, and then searches from each ledger for the best candidate.
 class planner {
 public:
   explicit planner(const last_epoch& epoch)
@@ -136,6 +140,8 @@ private:
     return std::ranges::count(statement.certificates, block.id, &certificate::block) > 0;
   }
 
+  /// `executed` is only the end of a ledger. It must be a chain that begins with a block whose
+  /// finalization is known (the anchor), or else directly after the start of the epoch.
   bool has_valid_ledger(const statement& statement) const {
     const auto* parent = epoch_.start.get();
     for (const auto& each : statement.executed) {
@@ -175,7 +181,8 @@ private:
     return added;
   }
 
-  /// S30.8: then the certified blocks of the statements include all final ones.
+  /// S30.8: whether more than f participants have kept their votes. Every quorum has one of
+  /// them, so the certified blocks of the statements then include all final ones.
   bool has_enough_intact() const {
     const auto intact = std::ranges::count_if(participants_, [&](const auto& each) {
       return each.second->is_intact && each.second->epoch == nodes_.epoch;
@@ -183,8 +190,10 @@ private:
     return intact > nodes_.faulty();
   }
 
-  /// S30.3: a backup can end with blocks whose finalization was only in the vote log. But so
-  /// can a lie, so they count only if final blocks can be missing otherwise.
+  /// S30.3: the block from which the chain would continue. A ledger can go on after its last
+  /// certified block: in a backup, the finalization of these blocks may have been only in the
+  /// lost vote log. But a faulty participant could make up such blocks, too. So they count only
+  /// if too few participants are intact, when final blocks could be lost without them.
   const block_ptr& base_of(const candidate& x) const {
     return x.pending.empty() && !has_enough_intact() ? head_of(*x.source) : x.block;
   }
@@ -199,8 +208,9 @@ private:
     if (!best_.source || rank(next) > rank(best_)) best_ = std::move(next);
   }
 
-  /// Each ledger is a starting point of its own, so a false cut cannot hide the blocks of
-  /// others.
+  /// Considers each block that `source` has executed, or could execute with the pooled blocks
+  /// and batches. Nothing proves the cut that a statement claims for its ledger. So each ledger
+  /// is a starting point of its own, and a false cut cannot hide the blocks of others.
   void explore(const statement& source) {
     consider({epoch_.start, &source, {}});
     for (const auto& each : source.executed)
@@ -218,7 +228,9 @@ private:
     }
   }
 
-  /// S30.8.
+  /// S30.8: whether no final block can be missing. A block that closes the epoch is never part
+  /// of a plan. If a statement has one, it may have become final, and a later epoch may be
+  /// lost.
   bool is_lossless(const sealed_block& base) const {
     const auto closes = [](const auto& each) {
       return each.second->content.closes.has_value();
@@ -239,8 +251,12 @@ private:
     return next;
   }
 
-  /// S30.5: what more than f of the next voters have executed, if only the source can vouch for
-  /// more. Intact voters have stored the arguments of what they have not executed.
+  /// S30.5: the height above which the source is the single witness; none if it is not needed.
+  ///
+  /// A node cannot execute a block whose arguments were erased, and takes the results from f +
+  /// 1 peers instead (S17.5). Above the height that so many of the next voters have executed,
+  /// it would wait for ever, so it must trust the source there. With enough intact participants
+  /// this is not needed, because they have stored the arguments of what they have not executed.
   std::optional<block_height> shared_height() const {
     std::vector<block_height> heights;
     for (const auto& [number, given] : participants_)

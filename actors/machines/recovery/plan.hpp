@@ -1,5 +1,17 @@
 // Computes the plan of a recovery from the statements of its participants (S30.2, S30.3). The
 // statements are hostile input, and their order does not matter. Pure; any thread.
+//
+// A recovery is needed when more than f voters are lost, so that no block can become final.
+// Each remaining voter signs a statement with the end of its ledger, and with the certificates,
+// blocks and batches above it. Every operator computes the plan from the same statements, and
+// must get the same one. The plan names the next voters, and the *base*: the block from which
+// the chain continues.
+//
+// The longest ledger would be the wrong base. Suppose that one node collects the finalization
+// of a block, sends the receipts, and is then destroyed. No participant has executed this
+// block, but those who voted for it have stored it with its notarization. So the base is the
+// certified block with the highest view that some participant can execute.
+// actors/consensus/MEMBERSHIP.md (S30) says when this is sure to include all final blocks.
 #pragma once
 
 #include "messages/protocol/statement.hpp"
