@@ -23,6 +23,8 @@ introspection::consensus_report describe(const actor_state& state) {
 }
 using self_ptr = introspector::inspected_actor<actor_state>*;
 
+/// Reads what a new machine starts from. That includes whether deferred operations wait: in an
+/// idle mesh, no later block would tell the machine.
 recovered load(const node::context& context, const node::epoch_state& epoch) {
   recovered recovered;
   const auto height = node::value_or_end(context.ledger->head(), "consensus").height;
@@ -43,7 +45,9 @@ recovered load(const node::context& context, const node::epoch_state& epoch) {
   if (std::ranges::any_of(node::value_or_end(context.ledger->blocks.usage(), "consensus"),
                           [](const node_usage& each) { return !each.backlog.empty(); })) {
     auto last = context.ledger->blocks.execution_of(height);
-    // A node that has just joined lacks it. An empty block that comes too early does no harm.
+    // A node that has just joined from a checkpoint lacks this execution, and so does not know
+    // how long they must wait. It assumes 0, because an empty block that comes too early does
+    // no harm.
     recovered.resume_after_ms =
         !last && storage::is_archived(last.error())
             ? 0
@@ -62,7 +66,10 @@ void serve(self_ptr self, const serve_range& x) {
   node::serve_from_archive(self, x.to, fetch_range{x.from}, range.error());
 }
 
-/// S16.4. The disk probably lacks batches, too, so the mempool must follow S16.6.
+/// S16.4: the machine has found votes of this node that its log lacks, so the data directory is
+/// probably an old copy. We destroy the vote keys, and serve no clients until we have caught
+/// up. The maintenance actor offers a new key. The disk probably lacks batches, too, so the
+/// mempool must sign no more of them (S16.6).
 void observe_from_now_on(self_ptr self, const std::string& why) {
   const auto& state = self->state;
   spdlog::error(

@@ -49,7 +49,8 @@ std::set<node_index> linked_voters(const actor_state& state) {
   return voters;
 }
 
-/// After the messages that wait, so that one commit covers them.
+/// Calls `work` after the messages that already wait, so that one commit covers all their
+/// chunks.
 void work_soon(self_ptr self) {
   if (!std::exchange(self->state.works_soon, true)) self->send(self, work_atom::value);
 }
@@ -60,7 +61,8 @@ void send_offer(self_ptr self, node_index peer) {
                    fetched_checkpoints{state.context->served_checkpoints.get(), state.lacking});
 }
 
-/// S41.7
+/// S41.7: tells all peers which blocks this node lacks. If the list is too long, only its
+/// newest ranges are sent.
 void announce(self_ptr self, std::vector<height_range> lacking) {
   auto& state = self->state;
   if (lacking.size() > max_lacking_ranges)
@@ -71,6 +73,7 @@ void announce(self_ptr self, std::vector<height_range> lacking) {
     send_offer(self, peer);
 }
 
+/// S40.1: the node does not join from a checkpoint, so the executor may begin at genesis.
 void execute_all_blocks(self_ptr self) {
   auto& state = self->state;
   state.joiner.reset();
@@ -183,7 +186,8 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context,
   return {
       [=, &state](node::wired_atom, const node::wiring_ptr& wired) {
         if (!std::exchange(state.wired, wired)) begin(self);
-        // A new executor may have begun just before the decision.
+        // If the executor was restarted just before the decision, its predecessor has got the
+        // message. So it is repeated with each wiring.
         if (!state.context->may_join)
           self->send(wired->core.contract_executor, node::execute_atom::value);
       },

@@ -45,6 +45,10 @@ void joiner::set_offer(node_index voter, std::vector<checkpoint_id> served) {
   if (context_.epoch()->newest.find(voter)) offers_.set(voter, std::move(served));
 }
 
+/// S40.1: whether the node should execute all blocks instead. That is so if too few voters are
+/// left that could offer a checkpoint, or if it has waited for too long. The time counts only
+/// while a link is up. A node that has loaded a part of a checkpoint waits without a time
+/// limit.
 bool joiner::gives_up(bool has_peer, std::int64_t now_ms) {
   const auto epoch = context_.epoch();
   const auto& voters = epoch->newest.voters;
@@ -95,7 +99,9 @@ void joiner::store_chunks(std::int64_t now_ms) {
                                                               / checkpoint_->chunks)});
 }
 
-/// No contract takes steps at a checkpoint (S39.1), so the rows alone give the entries.
+/// Does one step of building the indexes: first it collects the entries of each table in runs,
+/// then it merges the runs. No contract takes steps at a checkpoint (S39.1), so the rows alone
+/// give the entries.
 bool joiner::add_entries() {
   auto& loaded = loader_->loaded();
   if (!rules_) {

@@ -1,5 +1,16 @@
 // Loads a checkpoint for a node with an empty ledger (S40). Owned by the actor `history`.
 // Errors of the disk end the process.
+//
+// Without it, a new node would have to execute all blocks since genesis. It works in three
+// phases:
+// - Choosing: it waits until f + 1 voters offer the same checkpoint, or gives up. A single
+//   offer is not enough, because a faulty voter could make up a state with a matching digest.
+// - Loading: it verifies the chunks, and stores them in a new ledger beside the empty one. It
+//   goes on after a restart, and begins again if the voters now serve only newer checkpoints.
+// - Indexing: a checkpoint has no indexes, so it builds them from the rows.
+//
+// The other actors have the empty ledger open. So the new one is put in place only at the next
+// start, by `open_context`.
 #pragma once
 
 #include "actors/machines/history/verifiers.hpp"

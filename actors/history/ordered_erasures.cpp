@@ -29,7 +29,8 @@ public:
   bool covers(const change& changed, std::uint32_t index) const {
     return contracts::row_keys::is_erased(rules_, tables_, changed, {height_, index});
   }
-  /// For the operation at `position`.
+  /// Whether the row was erased after the operation at `position` of this block, or by it. What
+  /// was stored under this key after the order stays.
   bool covers(const std::string& table, const bytes& key, std::uint32_t position) const {
     const auto height = contracts::erased_height(rules_, nothing_, tables_, table, key);
     const auto own = own_.find({table, key});
@@ -45,7 +46,8 @@ private:
   std::map<std::pair<std::string, bytes>, erasure> own_;
 };
 
-/// Adds the operations whose arguments must go, too.
+/// Erases the changes, events and results that the orders cover. The operations that caused
+/// them are added to `origins`, because their arguments must go, too.
 void erase_result(const block_orders& orders, execution& result,
                   std::set<operation_name>& origins) {
   for (std::uint32_t index = 0; auto& each : result.changes) {
@@ -69,6 +71,8 @@ void erase_result(const block_orders& orders, execution& result,
   }
 }
 
+/// Erases the arguments of the operations in `origins`, and of those that name an erased row.
+/// An operation without a receipt in this block counts as its last one.
 void erase_batches(const block_orders& orders, const contracts::contract_set& rules,
                    const std::set<operation_name>& origins, verified_block& block) {
   std::map<operation_name, std::uint32_t> positions;

@@ -52,7 +52,9 @@ void restorer::give_up(height_range heights, std::int64_t now_ms) {
   download_.begin(item_);
 }
 
-/// The store keeps a batch that it has, so this one must lose what the fetched copy has lost.
+/// Stores fetched batches. If the store has one already, it keeps its own copy, which may still
+/// have arguments that are erased in the fetched one. So these are erased there, too. Deferred
+/// operations are spared, because they must still be executed.
 result<void> restorer::put(const std::vector<batch_ptr>& batches) {
   std::vector<storage::batch_place> places;
   std::map<storage::batch_place, const batch*> fetched;
@@ -84,7 +86,9 @@ void restorer::store(std::vector<verified_block> blocks) {
   const auto rules = context_.in_force.look();
   std::vector<storage::ledger_commit> commits;
   for (auto& each : blocks) {
-    // The result is erased below. The indexes also need what is erased from the batches.
+    // The order matters. The indexes also need what is about to be erased from the batches, so
+    // their records are made first. But the result must be stored in its erased form, so the
+    // commit only points to `each.result`, which `erase_ordered` changes below.
     commits.push_back({each.block,
                        std::move(each.full_cut),
                        std::move(each.finalization),
@@ -117,6 +121,7 @@ void restorer::work(const std::set<node_index>& voters, std::int64_t now_ms) {
   for (const auto& each : epoch->newest.voters)
     if (each.number != context_.self()) others.insert(each.number);
   download_.set_voters(std::move(others));
+  // All voters have answered, but no cut has won (see below). So we ask again after a while.
   if (start_ && download_.is_done() && now_ms - begun_ms_ > patience_ms)
     give_up(given_up_, now_ms);
   if (start_ && !download_.is_done()

@@ -1,5 +1,15 @@
 // Fetches the blocks that the archive lacks, as the maintenance actor orders (S41). Owned by
 // the actor `history`. Errors of the disk end the process.
+//
+// A node lacks blocks after it has joined from a checkpoint, or when a segment is damaged. If
+// it never fetched them, old blocks would have fewer copies with each replaced disk. The
+// restorer is in one of three states:
+// - Idle: it has no order, nothing is missing, or it has stored a segment's worth of blocks,
+//   which the archiver must take first.
+// - Fetching (`verifier_`): it gets the lowest missing blocks, and stores them without
+//   executing them.
+// - Skipping (`start_`): a quorum has given up some blocks. It gets the cut and the edge of the
+//   log after them, without which it could not go on above (S41.6).
 #pragma once
 
 #include "actors/machines/history/verifiers.hpp"

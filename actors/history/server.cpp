@@ -11,7 +11,8 @@ namespace tallymesh::history {
 void server::add(node_index peer, const fetch_history& asked) {
   auto& queue = queues_[peer];
   if (queue.size() == 2 * chunk_window) queue.pop_back();
-  queue.insert(asked.offset > 0 ? queue.begin() : queue.end(), asked); // the peer waits for it
+  // A later part goes first: the peer asks for it only if it needs this item next.
+  queue.insert(asked.offset > 0 ? queue.begin() : queue.end(), asked);
 }
 
 void server::forget(node_index peer) {
@@ -24,6 +25,9 @@ std::optional<std::chrono::microseconds> server::wait_time() {
   return std::chrono::microseconds(time_us_.wait_us(node::now().monotonic_ms * 1000));
 }
 
+/// Reads blocks from `item.number` on, with the path that proves the last one to a peer that
+/// knows the root of the log at `item.height`. For the kind `start`, it reads only one block
+/// without batches, and the cut before it (S41.6).
 result<proven_blocks> server::read_blocks(const history_item& item) const {
   constexpr std::size_t enough_bytes = limits::max_execution_part_bytes / 2;
   const auto& ledger = *context_.ledger;

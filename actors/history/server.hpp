@@ -1,5 +1,10 @@
 // Answers the requests of peers for checkpoints and old blocks, in turns. Owned by the actor
 // `history`.
+//
+// A request has a few bytes, but its answer can take long to read and encode. Served as they
+// come, the requests of one peer could use up the thread, and keep all others from joining. So
+// each peer has a bounded queue, the queues take turns, and all answers together get a third of
+// a core.
 #pragma once
 
 #include "actors/runtime/context.hpp"
@@ -17,7 +22,7 @@ public:
   explicit server(const node::context& context)
       : context_(context), checkpoints_(*context.ledger, *context.batches) {}
 
-  /// A peer with many requests loses one.
+  /// If the peer's queue is full, its last request is dropped.
   void add(node_index peer, const fetch_history& asked);
   void forget(node_index peer);
   /// Time until `answer_next` may be called; none if no request waits.
@@ -32,7 +37,8 @@ private:
   const storage::checkpoint_store checkpoints_;
   std::map<node_index, std::deque<fetch_history>> queues_; ///< none is empty
   node_index last_peer_ = 0;
-  /// The item that each peer is fetching in several parts.
+  /// The item that each peer is fetching in several parts, so that it is not read again for
+  /// each. If they get too large together, the largest is dropped.
   std::map<node_index, std::pair<history_item, bytes>> long_items_;
   token_bucket time_us_{1'000'000, 333'000}; ///< S40.3
 };

@@ -68,8 +68,8 @@ static void pause_actor(const requester& requester, const actor_arguments& argum
     log_action(requester, "resume " + name);
     if (name != links_name) { // they have passed this request on, so their pause is over
       self->send<caf::message_priority::high>(handle, resume_atom::value);
-      // CAF looks at skipped messages again only after one of their priority. No pause has the
-      // number 0.
+      // CAF retries skipped messages only after it has handled another one of their priority.
+      // So we send one that does nothing: no pause has the number 0.
       self->send(handle, resume_atom::value, std::uint64_t{0});
     }
   }

@@ -1,5 +1,11 @@
 // The introspector answers operators who inspect this node with `tally shell`. Owned by the
 // node's supervisor, which restarts it alone; detached, because it reads from disk.
+//
+// Operators of other members may ask, too, and a question can read megabytes. So that they
+// cannot slow the node down, questions wait in a bounded queue for each session. The sessions
+// take turns, and share a tenth of a core. Actions such as `restart` do not wait. The actor
+// never blocks on another one, because operators need it most when an actor hangs: it asks with
+// a timeout, and otherwise answers from that actor's meter.
 #pragma once
 
 #include "actors/runtime/context.hpp"

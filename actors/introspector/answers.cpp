@@ -137,8 +137,9 @@ static std::vector<usage_report> usage(const node::context& context) {
   return nodes;
 }
 
-/// Only a quorum can replace a link key. A new vote key does not count, because a faulty node
-/// can get one by itself.
+/// The nodes against which there is evidence, except those that have got a new link key since.
+/// Only a quorum can replace that key, so the members have dealt with the case. A new vote key
+/// does not count, because a faulty node can get one by itself.
 static std::vector<std::string> contradicting_nodes(const node::context& context) {
   const auto facts = context.mesh();
   std::vector<std::string> names;
@@ -384,7 +385,9 @@ result<rows_report> rows(const node::context& context, const rows_arguments& arg
   out.count = page->count;
   out.hidden = hidden != nullptr;
   if (hidden != nullptr) {
-    // A faulty leader can give nodes different signatures of the same block.
+    // The salt has the leader's signature, and a faulty leader can give nodes different
+    // signatures of the same block. Equal rows would then look different, so the caller can
+    // compare the salts.
     const auto named = hash(digest_kind::record, salt);
     out.salt_digest = bytes(named.raw.begin(), named.raw.end());
   }
@@ -500,7 +503,8 @@ result<bool> find_in_batches(const node::context& context, const storage::ledger
   return false;
 }
 
-/// S33.
+/// Searches the operations that are in a final block, but deferred (S33), and so have no
+/// receipt.
 result<bool> find_deferred(const node::context& context, const operation_id& id,
                            operation_report& out) {
   constexpr std::size_t max_bytes = 16 << 20;

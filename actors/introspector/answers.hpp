@@ -19,7 +19,8 @@ introspection::actor_report describe_child(const node::child& child);
 result<node::child> find_child(const node::context& context, const std::string& name);
 
 result<introspection::ledger_report> ledger(const node::context& context);
-/// The end of a page whose keys are hidden: the operator sees only `name`.
+/// The end of a page whose keys are hidden. The operator needs it to ask for the next page, but
+/// gets only `name`, a salted digest of the key.
 struct hidden_place {
   bytes name, key;
 };

@@ -206,7 +206,9 @@ void supervision::check() {
   self_->delayed_send(self_, settings_.check_interval, check_atom::value);
 }
 
-/// A hung actor is not killed: its thread would never read the exit message.
+/// An actor hangs if it has work, but its meter has not moved for `patience` checks. While its
+/// family is not running, it always has work: it must end. A hung actor is not killed, because
+/// its thread would never read the exit message.
 void supervision::check_member(family& group, member& watched) {
   auto& status = watched.status;
   const auto seen = status.meter ? status.meter->read() : introspector::meter_reading{};

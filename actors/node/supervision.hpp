@@ -1,6 +1,19 @@
 // Keeps a table of actors running: restarts the family of an actor that ends, switches off an
 // optional family that keeps failing, and notices actors that hang. Knows nothing of what the
 // actors do. Part of the supervisor's state, and used on its thread; README.md has the rules.
+//
+// Actors restart in families, because their states in memory depend on each other. If only the
+// executor restarted, consensus would count blocks as delivered that the new executor has never
+// got. So the whole family ends, and starts again from what is stored. Its phases are:
+//
+//   running -> ending -> waiting -> running
+//                |          ^
+//                v          | switch_on
+//                switched_off
+//
+// It is `ending` from the failure of one member until all have ended, and then `waiting` for a
+// pause. It is switched off if it has failed too often, or if a member does not end. No member
+// starts before all have ended, so an actor never runs beside its predecessor.
 #pragma once
 
 #include "actors/runtime/child_spec.hpp"

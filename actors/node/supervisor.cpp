@@ -172,7 +172,8 @@ void rewire(self_ptr self) {
 }
 
 void reload(self_ptr self, const configs::node_config& config) {
-  // Before the links' list, which then report operators to the introspector.
+  // First the introspector's list, then that of peer links. These report each operator to the
+  // introspector, which ignores one that it does not know.
   self->state.context->admitted.set(config);
   send_operators(self);
   auto& children = *self->state.children;

@@ -37,7 +37,8 @@ constexpr milliseconds retired_backoff = std::chrono::minutes(10);
 /// read could keep them forever. CAF closes the file descriptor.
 void cut(io::connection_handle handle) { ::shutdown(static_cast<int>(handle.id()), SHUT_RDWR); }
 
-/// Whether the failure of an attempt to dial needs no log line.
+/// Whether the failure of a connection needs no log line: it is a probe, the peer has retired,
+/// or the peer's host has more addresses to try.
 bool may_fail_silently(const connection& x) {
   return x.is_probe
          || (x.dialed
@@ -297,6 +298,9 @@ void hub::dial(peer_session& peer) {
   flush_output(connection);
 }
 
+/// After a failed attempt or a lost link. The host's other addresses are tried at once. After
+/// the last one, the pause doubles; its jitter keeps the nodes from all dialing at the same
+/// time.
 void hub::dial_later(peer_session& peer) {
   if (!peer.untried.empty() && now_ >= peer.kept_down_until)
     return send(this, dial_atom::value, peer.identity.index);
@@ -358,7 +362,9 @@ void hub::limit_unauthenticated(const std::string& new_address) {
          fmt::format("more than {} unauthenticated connections", max_count));
 }
 
-/// The lower index dials, so a connection from a peer with a higher index is only a probe.
+/// Called during the TLS handshake with the other side's key. If that is the key of a peer or
+/// an operator, the connection gets its session. The lower index dials, so a connection from a
+/// peer with a higher index is only a probe (twins.cpp).
 bool hub::admit(connection& x, const public_key& key) {
   if (x.dialed) return x.dialed->identity.link_key == key;
   for (const auto& [index, peer] : peers_)
@@ -468,7 +474,9 @@ bool hub::take(connection& connection, link_frame frame) {
   return true;
 }
 
-/// S30.9: why the peer is refused; empty if it is not. The shell of an operator has no plans.
+/// S30.9: two nodes link only if they have accepted the same last recovery. Otherwise an old
+/// copy of a node, which has the same link key, could displace the recovered one. Returns why
+/// the peer is refused; empty if it is not. The shell of an operator has no plans.
 std::string hub::check_fence(peer_session& peer, const digest& plan) {
   if (settings_.as_operator || plan == settings_.last_plan()) return {};
   if (plan.is_zero() || std::ranges::count(settings_.plans, plan) > 0) {
@@ -624,8 +632,10 @@ std::size_t hub::stage_frames(connection& connection, bytes& plain) {
   return plain.size();
 }
 
+/// Writes a frame that bypasses the queue. It is dropped while a large frame is half written,
+/// because frames cannot be interleaved. The parts of that one show the peer that we are alive.
 void hub::write_control(connection& x, bytes_view frame) {
-  if (x.sending) return; // not within a large frame; its parts serve as a sign of life
+  if (x.sending) return;
   write_plain(x, frame);
 }
 
@@ -713,6 +723,8 @@ void hub::take_down(connection& connection, const std::string& why) {
       caf::actor_cast<caf::abstract_actor*>(connection.handle_actor));
   handle->kill_proxy(context(), caf::exit_reason::remote_link_unreachable);
   const auto lived = std::chrono::duration_cast<milliseconds>(now_ - connection.went_up);
+  // A lost link is dialed again quickly, but only once in `steady_after`. Otherwise a peer that
+  // closes each link at once would be dialed every 100 ms.
   if (auto* peer = connection.dialed;
       peer && now_ - peer->backoff_reset >= settings_.timing.steady_after) {
     peer->backoff = settings_.timing.backoff_first;
@@ -783,7 +795,9 @@ void hub::check_deadlines(connection& connection) {
   }
 }
 
-/// The queue of a dead peer overflows, too. So this waits for a sign of life.
+/// Warns that a peer receives too slowly. The queue of a dead peer overflows, too, and the
+/// warning would mislead then. So it waits until the peer has sent something after the
+/// overflow.
 void hub::log_overflows(connection& x) {
   const auto overflows = x.queue->overflows();
   if (std::exchange(x.overflows_seen, overflows) != overflows && !x.overflowed)

@@ -1,6 +1,24 @@
 // The actor behind spawn_links: a CAF broker that owns all connections, so that they can share
 // limits without messages between actors. Runs on the middleman's thread; its functions must
 // not block.
+//
+// A `session` is who is at the other end, and that of a peer outlasts its connections. A
+// `connection` is one socket. It begins in the stage `handshake`: TCP, TLS, the check of the
+// key, and a hello from each side. Then it is `up`: it has queues and a handle, and the sink is
+// told. It ends in `finish`.
+//
+// Invariants:
+// - A session has at most one connection that is up, its `link`. A newer one replaces it. After
+//   a peer's host has lost power, we may still hold its old connection, and must not refuse the
+//   new one.
+// - Anybody can connect, so connections in the handshake are limited in number, time and bytes.
+// - A peer that does not read cannot block the hub or fill its memory. The write buffer is
+//   bounded, further frames wait in a bounded queue, and the rest is dropped.
+//
+// `finish` destroys the connection at once, and so do `refuse`, `send_refusal`, `fail` and
+// `block`, which call it. Callers must not use it afterwards. That is why functions such as
+// `take` return false if it has ended, and why messages to the hub name a connection by its
+// serial.
 #pragma once
 
 #include "actors/peer_link/framing.hpp"

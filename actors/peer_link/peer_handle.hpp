@@ -1,6 +1,6 @@
 // The caf::actor handle of a connection: frames that are sent to it go into the link's queue.
 // Other messages and requests get an error. The handles of remote actors are built on it
-// (runtime/remote_actor.hpp). Any thread can send to it. It ends with its connection.
+// (runtime/messaging/remote_actor.hpp). Any thread can send to it. It ends with its connection.
 #pragma once
 
 #include "actors/peer_link/queues.hpp"

@@ -1,6 +1,12 @@
 // Limit the memory that a peer can use: a send_queue holds frames that wait to be sent, a
 // receive_credit counts received frames that are still in use. Shared between the link's thread
 // and other actors; each member says who may call it.
+//
+// The two directions differ. A sender such as consensus must never wait for one slow peer, so a
+// full send_queue drops the frame, and the protocol repeats it later. Small frames have a
+// reserve, so that a queue full of batches does not drop votes. A receiver can make the peer
+// wait: the link stops reading, and TCP slows the peer down. Without that, a fast peer could
+// fill the mailbox of a busy actor, which has no limit.
 #pragma once
 
 #include "messages/protocol/caf_types.hpp"

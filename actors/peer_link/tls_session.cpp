@@ -34,7 +34,8 @@ std::string delegation_text(const public_key& operator_key) {
   return "tallymesh operator 1\n" + operator_key.hex();
 }
 
-/// It is the description in the subject: key and signature, in hexadecimal.
+/// A delegation travels in the description of the certificate's subject: the member's key and
+/// its signature, in hexadecimal.
 bool add_delegation(X509_NAME* subject, const delegation& delegated) {
   const auto text = delegated.member.hex() + to_hex(delegated.signed_by.raw);
   return X509_NAME_add_entry_by_NID(subject, NID_description, MBSTRING_ASC,

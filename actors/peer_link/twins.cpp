@@ -29,7 +29,9 @@ void hub::send_probes() {
   }
 }
 
-/// `x` has just sent its hello.
+/// Called with each hello of a peer. A new process alone means nothing, because the peer may
+/// have restarted. But after a restart, the former process never comes back. So if we see
+/// process A, then B, and then A again, both are running.
 void hub::look_for_twin(connection& x, peer_session& peer) {
   // A probe does not replace the link, so the process of the link is still there.
   const bool link_has_returned = peer.link != nullptr && peer.has_returned(peer.link->process);

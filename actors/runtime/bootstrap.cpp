@@ -16,13 +16,15 @@ result<void> require_bootstrap(const configs::node_config& config) {
                                "The node removes this file when it has caught up.\n");
 }
 
+/// Whether a block up to `through` has ordered an erasure that this node has not carried out.
 static result<bool> has_pending_erasures(const context& node, block_height through) {
   namespace erasure = contracts::erasure;
   const auto rules = node.in_force.look();
   const auto& orders = *rules->find_table(erasure::orders_table);
   TALLYMESH_TRY(const auto erased_through, node.ledger->erasures.erased_through());
   if (erased_through >= through) return false;
-  // A node that has joined has nothing that it had erased before.
+  // S16.7: a node with a gap has joined from a checkpoint. It has no old data that it could
+  // have erased before, so it need not wait.
   TALLYMESH_TRY(const bool has_gap, node.ledger->catalogue.has_gap());
   if (has_gap) return false;
   const auto key_after = [&](block_height height) {

@@ -1,6 +1,10 @@
 // A node *bootstraps* from its first start, or from a loss of data, until its peers confirm
 // that it has caught up (S16.7). Meanwhile its tables may lack what clients were told. A file
 // in the data directory keeps this state across restarts. Any thread.
+//
+// Without it, a node that was restored from last week's backup would answer at once with last
+// week's rows. It would also let in accounts that were disabled since, and show rows that were
+// erased.
 #pragma once
 
 #include "configs/node_config.hpp"

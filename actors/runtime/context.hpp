@@ -81,7 +81,10 @@ private:
   mesh_clock clock_{1};
 };
 
-/// The contracts in force at the newest stored height, for those who read tables. Any thread.
+/// The contracts in force at the newest stored height, for those who read tables. The executor
+/// runs ahead of the ledger, so its own contracts may describe tables that are not stored yet.
+/// It announces each change here, and the change takes effect when its block is stored. Any
+/// thread.
 class contract_registry {
 public:
   /// Called by the executor when it starts.

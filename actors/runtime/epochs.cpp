@@ -24,7 +24,10 @@ static result<void> forget_statement(const context& node) {
   return {};
 }
 
-/// S27.
+/// S27.2: gives `state` the vote key that its voter set names, if this node has it, and
+/// destroys the older ones. That includes the file with the key of genesis. If an accepted
+/// recovery ends the epoch, the node gets no key, because it must sign nothing more in it
+/// (S30.5).
 static result<void> take_key(epoch_state& state, context& node) {
   const auto& recoveries = node.genesis().recoveries;
   const bool is_ended = // S30.5

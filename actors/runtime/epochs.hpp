@@ -1,5 +1,11 @@
 // The epoch that a node is in, and the nodes that it is linked with (S24, S28, S29). The ledger
 // writer starts each epoch; any thread can read.
+//
+// Each epoch is an immutable `epoch_state`, so an actor can finish its work with the old one
+// while the next is published. It has two voter sets. `members` is that of the ledger's head,
+// and counts for signatures. `newest` can be later, if the node is behind and has a newer file
+// of epochs. A node that replays the chain from genesis needs it to find any peer, because the
+// first voters may all have left.
 #pragma once
 
 #include "configs/document.hpp"

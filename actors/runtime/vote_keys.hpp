@@ -1,5 +1,10 @@
 // The vote keys of a node (S27). They are files in the directory of the vote log, so that a key
 // is lost together with its votes. Any thread.
+//
+// A key without the record of its votes is dangerous. Suppose that a node signs finalize(7),
+// loses its data directory, and starts again with the same key. It could now sign nullify(7),
+// and would be a faulty node. So whenever the log is missing, damaged or old, all keys are
+// destroyed, and the node offers a new one for the next epoch.
 #pragma once
 
 #include "configs/node_config.hpp"
@@ -42,7 +47,10 @@ struct opened_votes {
       lost; ///< why the log was replaced by an empty one without keys; empty if it was not
   bool is_expected = false; ///< `tally backup restore` or a rekey has caused this
 };
-/// S16.2. Only a node that has never run gets `first`, the key of genesis. Errors: those of
+/// S16.2: opens the vote log, and finds out whether votes are lost. The log counts the starts
+/// of the node, and so does a file outside the data directory. A log with a lower count is an
+/// old copy. It is replaced by an empty one, like a missing or damaged log, and the keys are
+/// destroyed. Only a node that has never run gets `first`, the key of genesis. Errors: those of
 /// vote_log, except not_found and damaged.
 result<opened_votes> open_votes(const configs::node_config& config, std::uint32_t epoch,
                                 const std::optional<signing_key>& first, bool has_blocks);

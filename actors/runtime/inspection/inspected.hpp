@@ -226,6 +226,7 @@ protected:
                              ++pauses_);
         },
         [this](resume_atom) { set_paused(false); },
+        // The timer of an earlier pause must not end a later one.
         [this](resume_atom, std::uint64_t which) {
           if (which == pauses_) set_paused(false);
         }))};

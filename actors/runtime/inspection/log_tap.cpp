@@ -57,6 +57,7 @@ void set_log_level(int level) {
 
 void set_log_level(meter& meter, int level) {
   meter.log_level = level;
+  // spdlog filters before the tap does, so it must let this level pass for all actors.
   if (level >= 0 && level < spdlog::get_level())
     spdlog::set_level(static_cast<spdlog::level::level_enum>(level));
 }

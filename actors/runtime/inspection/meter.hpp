@@ -53,7 +53,9 @@ struct meter_reading {
 /// How a message reaches its actor. Urgent ones overtake normal ones; direct ones never wait.
 enum class passage : std::uint8_t { normal, urgent, direct };
 
-/// Messages that are handled in the order in which they arrive.
+/// Tells how long the oldest message of a queue has waited, without reading the queue. Messages
+/// are handled in the order in which they arrive, so the oldest waiting one has the number
+/// `handled_`. Each sender writes the time into a ring, at the number of its message.
 class arrivals {
 public:
   void arrived() {

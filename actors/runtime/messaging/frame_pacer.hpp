@@ -29,7 +29,8 @@ public:
   std::optional<std::int64_t> wait_us(std::int64_t now_us) {
     return waiting_.empty() ? std::nullopt : std::optional(time_us_.wait_us(now_us));
   }
-  /// The debt stays, so that connecting again does not help.
+  /// For a link that has ended. The time that the peer has used still counts, so that it cannot
+  /// get more by connecting again.
   void drop_waiting() { waiting_.clear(); }
 
   bool has_timer = false; ///< for the owner

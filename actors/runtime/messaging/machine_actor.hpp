@@ -1,6 +1,15 @@
 // What the actors of consensus and the mempool have in common. Each runs a machine, and carries
 // out its effects in order. From the first one that persists something, effects wait until all
 // messages in the mailbox are handled, so that one commit stores all of it (S15).
+//
+// A sync for each vote or batch would limit a node to the rate of its disk. So `apply` collects
+// the effects, and sends `flush_atom` to the actor itself. That arrives behind the messages
+// that wait now, and `flush` then stores the records of all of them before it carries out the
+// other effects.
+//
+// While a flush is due, the machine is ahead of the disk. So even the effects of events that
+// store nothing must wait. Otherwise a peer's status could make the machine repeat a vote that
+// is not stored yet, and a crash would leave the peer with a vote that this node has forgotten.
 #pragma once
 
 #include "actors/machines/events.hpp"
@@ -26,7 +35,7 @@ struct machine_state {
   peer_handles peers;
   std::map<node_index, frame_pacer> pacers;
   class alarm alarm;
-  std::vector<Effect> effects; ///< not carried out yet
+  std::vector<Effect> effects; ///< not carried out yet; empty unless `flush_due`
   bool flush_due = false;
   std::function<void()> flush;
 
@@ -75,6 +84,7 @@ auto common_effects(Self* self) {
   };
 }
 
+/// Tells the machine that a link is up, and whether that peer is only served (S31.1).
 template <class Self>
 void report_peer(Self* self, node_index peer) {
   using enum contracts::node_role;

@@ -27,8 +27,9 @@ caf::actor make_remote_actor(const caf::actor& link, peer_actor receiver);
 caf::message to_message(wire_message content, epoch_number epoch);
 
 /// Decodes a frame and calls the handler that `self` has for its type, with `sender` as the
-/// current sender. Call it on the thread of `self`. Errors: malformed, too_large; unsupported
-/// if there is no such handler.
+/// current sender. It bypasses the mailbox, where the decoded message would count towards no
+/// limit of its peer. Call it on the thread of `self`. Errors: malformed, too_large;
+/// unsupported if there is no such handler.
 result<void> dispatch_frame(caf::scheduled_actor& self, const caf::actor& sender,
                             bytes_view frame);
 

@@ -36,6 +36,9 @@ public:
   }
 
 private:
+  /// CAF calls `exec_later` when a message wakes an idle actor. This runs the switchboard at
+  /// once instead, and passes other actors, and what is left after a few messages, to the
+  /// scheduler.
   struct calling_thread : caf::execution_unit {
     explicit calling_thread(switchboard* switchboard)
         : execution_unit(&switchboard->home_system()), owner(switchboard) {}
@@ -72,8 +75,9 @@ const caf::actor& local_actor(const wiring& wired, peer_actor receiver) {
                                                      : wired.history;
 }
 
-/// Each batch of an answer can have max_decoded_values, so its size bounds the time to decode
-/// it.
+/// True for a `fetched_batches` that is larger than any honest node sends. The limit on decoded
+/// values applies to each batch, not to the whole answer. So only its size bounds the time to
+/// decode it.
 bool is_oversized(const bytes& frame) {
   static const auto answer_kind = wire_message(fetched_batches()).index();
   // Signatures, lengths, and the digests of erased arguments come on top.
@@ -88,7 +92,8 @@ void route_frame(self_ptr self, node_index peer, const shared_frame& frame) {
     self->send(local_actor(*self->state.wired, *receiver), frame_atom::value, peer, frame);
 }
 
-/// Gives each actor the handle of its counterpart at `peer`, unless `known` has that actor.
+/// Gives each actor the handle of its counterpart at `peer`. `known` is the previous wiring:
+/// actors that are in it have not restarted, and have the handle already.
 void introduce(self_ptr self, node_index peer, const wiring& known = {}) {
   for (const auto& [receiver, handle] : self->state.peers.at(peer))
     if (const auto& local = local_actor(*self->state.wired, receiver);

@@ -1,7 +1,10 @@
-// Connects consensus, mempool and contract executor with their counterparts at other nodes.
-// When a link comes up, it gives each of them (up_atom, peer, handle of the remote actor), and
-// again after they restart. It passes each incoming frame to the actor that peer_protocol.hpp
-// names. Owned by the node's supervisor; scheduled.
+// Connects consensus, mempool, contract executor and `history` with their counterparts at other
+// nodes. When a link comes up, it gives each of them (up_atom, peer, handle of the remote
+// actor). It passes each incoming frame to the actor that peer_protocol.hpp names. Owned by the
+// node's supervisor; scheduled.
+//
+// Peer links report a link only once, so an actor that restarts would not know its peers. The
+// switchboard remembers them, and tells the new actor. So links stay up while actors restart.
 #pragma once
 
 #include "actors/runtime/context.hpp"

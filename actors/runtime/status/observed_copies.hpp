@@ -34,7 +34,8 @@ public:
   /// A copy that does not fit is not observed, and so is shown as unknown.
   static constexpr std::size_t max_tables_of_party = 10'000;
 
-  /// A process that fails or stops without knowing its tables leaves the earlier ones.
+  /// A process that fails or stops may not know its tables, for example if its database is
+  /// down. Its report then keeps the tables of the earlier one, so that these show the failure.
   void set(const copy_id& id, observed_sync report) {
     const std::lock_guard guard(lock_);
     auto& of_party = by_party_[id.party];

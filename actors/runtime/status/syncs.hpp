@@ -1,6 +1,11 @@
 // What the processes of `tally sync` have last reported to this node, and what its
 // administrators ask them to do. The gateway writes it, and reads it like the introspector. It
 // is only in memory. Any thread.
+//
+// The node cannot call such a process. So a decision waits here, and the process gets it in the
+// answer to its next report. A later report has the outcome. A decision names the version of
+// the entry that the administrator has seen, so that it cannot apply to one that has changed
+// since.
 #pragma once
 
 #include "messages/base/result.hpp"

@@ -120,6 +120,8 @@ private:
     if (!home || mesh_.parties[*home].has_left()) return;
     const auto host = mesh_.host_of(*home);
     const bool is_stored = copy.height > 0;
+    // The chain has only the last report, which stays when its node dies. So it counts only
+    // while the party's present host has made it, and vouches for it over a link.
     if (query_.is_stale || !query_.links.vouches_for_copies(host, now_)
         || (is_stored && copy.node != mesh_.parties[host].name))
       health::mark_all(copy, cause::node_silent, 0);

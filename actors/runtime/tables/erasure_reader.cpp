@@ -89,6 +89,8 @@ result<void> erasure_reader::add_to(contracts::erasure::place_list& list, const 
   return {};
 }
 
+/// Reads a few orders of each account, and then skips in the index to the next account.
+/// Otherwise one account with many open orders would hide those of all others.
 result<std::vector<value_map>> erasure_reader::oldest_open_orders() const {
   using contracts::erasure::by_state, contracts::erasure::orders_table;
   constexpr std::size_t max_orders = 100, max_orders_of_account = 10;

@@ -1,5 +1,4 @@
-// The ledger's tables in the form that the contract executor reads, and the ids of operations
-// that are executed but not stored yet. One thread.
+// The ledger's tables in the form that the contract executor reads. One thread.
 #pragma once
 
 #include "actors/machines/contract_executor/machine.hpp"
