@@ -522,6 +522,8 @@ block_ptr adversary::pick_parent(view_number below) {
   return chance_.pick(views);
 }
 
+/// The full cut of a block; null if the adversary has not seen all its ancestors, or too many
+/// lie between.
 const full_cut* adversary::cut_after(const digest& block) {
   std::vector<block_ptr> path;
   auto known = cuts_.find(block);

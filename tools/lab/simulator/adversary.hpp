@@ -1,6 +1,12 @@
 // Controls all Byzantine nodes in one epoch. They share their knowledge and keys. Each runs the
 // normal machines, and the adversary changes what they send, as its strategies say. Owned by
 // the world, or by tools/lab/faults/real/byzantine_nodes.hpp for real nodes. One thread.
+//
+// Random messages alone would fail the first check of an honest node, and never reach the rules
+// behind it. The normal machines keep a Byzantine node in the protocol, so its messages are
+// almost right. Besides, the adversary learns blocks and votes from all that its nodes send and
+// receive, and makes its own proposals and certificates from them. For example, it completes a
+// certificate with its own votes before any honest node has it, and shows it to only some.
 #pragma once
 
 #include "tools/lab/simulator/disk.hpp"
@@ -134,6 +140,7 @@ private:
 
   void cast(node_index self, item_kind kind, view_number view, const digest& block,
             std::uint64_t share);
+  /// Sends to each other node with a chance of `share` per mille.
   void send_some(node_index self, const wire_message& content, std::uint64_t share);
   digest random_digest();
 

@@ -355,7 +355,7 @@ void checker::check_claim(node_index node, const vote& x) {
     report(node, "votes for its own result only", describe(x));
 }
 
-/// Checks that honest nodes made before they voted.
+/// Repeats checks that honest nodes must have made before they voted for this final block.
 void checker::check_final_block(node_index node, const sealed_block& x) {
   const auto& content = x.content;
   if (x.leader != nodes_set_.leader(content.view) || !keys_.check(x.as_item()))

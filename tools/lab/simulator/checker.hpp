@@ -1,6 +1,15 @@
 // Checks the rules of the protocol after each event of an honest node: agreement, no
 // contradicting votes, storing before sending, and more (README.md). The world has one for each
 // epoch.
+//
+// It sees what no node can: the disks and messages of all nodes, also from before their
+// crashes. It keeps its own record of what each node has signed and stored, and takes nothing
+// from the memory of the machine under test.
+//
+// Checking only for agreement would find few bugs. A vote that is sent before it is stored
+// leads to a fork only if the node crashes right then, signs the opposite later, and faulty
+// nodes use both votes. So the checker tests the rules on which agreement rests, and the first
+// such vote fails the run.
 #pragma once
 
 #include "tools/lab/simulator/disk.hpp"
@@ -128,6 +137,7 @@ private:
   template <class Other>
   void check_sent(node_index, const Other&, const model_disk&) {}
 
+  /// Notes a proposal or vote of the node, and reports it if it contradicts an earlier one.
   void promise(node_index node, const signed_item& item);
   void store(node_index node, const signed_item& item);
   bool is_stored(const node_view& node, const signed_item& item) const;
@@ -145,8 +155,11 @@ private:
   void check_final_block(node_index node, const sealed_block& x);
   bool contradicts_what_it_holds(node_index node, const certificate& x,
                                  const consensus::snapshot& before) const;
+  /// The offences in `block` and its ancestors above the height `after`.
   std::set<offence> told_by(const digest& block, block_height after) const;
   void check_codec(node_index node, const packet& packet);
+  /// An honest node has sent, stored or delivered this certificate. It must be valid, and fit
+  /// those of all other nodes in its view.
   void hold(node_index node, const certificate& certificate);
   void learn(const block_ptr& block);
   void learn(const wire_message& x);

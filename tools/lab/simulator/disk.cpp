@@ -85,8 +85,9 @@ std::shared_ptr<const contracts::mesh_facts> model_budgets() {
   return mesh;
 }
 
-/// By its digest, a tip leaves a small or a full backlog, or uses up the budget. Each block
-/// takes one entry from each backlog.
+/// Invents the usage of the lanes, because the model has no gas. It must be the same at all
+/// nodes, so the digest of each tip decides: the tip may leave a small or a full backlog, or
+/// use up the budget. Each block takes one entry from each backlog.
 static std::vector<node_usage> usage_after(std::vector<node_usage> usage, const block& next) {
   for (auto& each : usage)
     if (!each.backlog.empty()) each.backlog.pop_back();

@@ -1,5 +1,12 @@
 // Model of vote log, batch store and ledger. Only committed data survives a crash. Owned by its
 // process.
+//
+// It has no write cache: what `commit` gets is durable. The process delays or drops that call
+// to model a slow disk or a crash. It is a value, so a backup is a copy of it.
+//
+// It also stands in for the executor. An operation has no effect, except that its id is used
+// up; those of the contract `mesh` change the members. The execution digest covers the ids in
+// their order, so nodes that run other operations, or in another order, get different digests.
 #pragma once
 
 #include "actors/machines/consensus/machine.hpp"

@@ -39,6 +39,8 @@ surroundings world::surroundings_of_adversary(const model_disk& at) {
   return hooks;
 }
 
+/// Called when any node has stored a block. The first node with a closing block begins the next
+/// era. The first one with a sealed voter set starts the faults of this handover.
 void world::block_stored(const model_disk& at) {
   if (const auto& stored = at.ledger().back().block;
       stored->content.epoch == eras_.back().voters.epoch && !eras_.back().checks.is_ended()
@@ -62,7 +64,8 @@ void world::block_stored(const model_disk& at) {
   if (plan_.chance(400)) commits_until_crash_ = 1 + plan_.below(14 * at.voters().voters.size());
 }
 
-/// An idle mesh would not vote in the new epoch.
+/// Submits operations until the planned crash has happened. An idle mesh would not vote in the
+/// new epoch, and so never make the commit after which it should crash.
 void world::work_until_crash() {
   if (commits_until_crash_ == 0) return;
   if (eras_.size() > 1) plan_work(1, 0);
@@ -127,7 +130,8 @@ void world::begin_era(const model_disk& at) {
     after(0, [this, process = std::exchange(sleeper_, nullptr)] { start(*process); });
 }
 
-/// S28.4.
+/// S28.4: a retired voter may be the only node with the finalization of the closing block. So
+/// it runs until a quorum of the new voters has entered the epoch.
 void world::switch_off_when_safe(process& process) {
   const auto epoch = eras_.back().voters.epoch;
   if (!eras_.back().voters.validators(domain_.chain).has_quorum([&](node_index i) {

@@ -168,6 +168,8 @@ void world::slow_disk() {
   }
 }
 
+/// Ends the faults, except that some seeds keep losing 1 % of the messages. Byzantine nodes go
+/// on until `judge` stops them.
 void world::heal() {
   healed_ = true;
   sleeper_ = nullptr;

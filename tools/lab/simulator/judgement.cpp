@@ -11,11 +11,13 @@ constexpr std::int64_t deadline_us = 900'000'000; ///< for all to be final, afte
 /// With a forked lane, nodes may repeat `have` after 4 s and evidence after another 4 s.
 constexpr std::int64_t settle_with_fork_us = 9'000'000;
 constexpr std::int64_t watched_us = 10'000'000;
-/// The last message may be false, or from before healing. After this time, a node that reacts
-/// to it has started to.
+/// A false message, or one from before healing, can start work in a mesh that looks idle. So
+/// the mesh counts as idle only this long after the last one has arrived.
 constexpr std::int64_t untrue_starts_work_us = 1'000'000;
 
-/// Repeated after healing until the run ends.
+/// Repeated after healing. It first waits until the mesh has *settled*: all honest nodes have
+/// the same height, and all operations are final. Then it silences the Byzantine nodes, and
+/// waits until the mesh is *quiet*. If either takes too long, that is a violation.
 void world::judge() {
   if (over()) return;
   if (options_.strategies & strategy::treason) {

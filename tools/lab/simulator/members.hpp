@@ -10,7 +10,8 @@ using contracts::node_role;
 
 enum class change_kind : std::uint16_t { add, add_observer, remove, rekey, ready };
 
-/// Travels as the id of an operation, so that it fits into the smallest batches.
+/// A decision about the members, or the offer of a vote key. It travels as the id of an
+/// operation, so that it fits into the smallest batches.
 struct member_change {
   change_kind kind{};
   node_index node = 0;

@@ -90,6 +90,9 @@ void world::check_link(node_index a, node_index b) {
   after(delay_us, [=, this] { settle_link(a, b); });
 }
 
+/// Tells both ends the present state of their link. If only one end thinks that it is up, the
+/// other has crashed meanwhile. As with TCP, the old connection then ends before a new one
+/// begins.
 void world::settle_link(node_index a, node_index b) {
   const bool now = connected(a, b);
   auto& there = link_of(a, b);

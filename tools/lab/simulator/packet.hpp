@@ -1,5 +1,5 @@
-// A message on its way, with the fingerprint that goes into the trace, and its form on paper.
-// Immutable and shared.
+// A message on its way, with the fingerprint that goes into the digest of the trace, and its
+// text for traces. Immutable and shared.
 #pragma once
 
 #include "messages/protocol/wire.hpp"

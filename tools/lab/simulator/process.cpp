@@ -201,6 +201,8 @@ void process::commit_happened() {
 
 // --- epochs
 
+/// Sets the voters and keys of the disk's epoch. An honest node without a vote key gets a
+/// signing function that reports a violation.
 template <class Settings>
 void process::enter_epoch(Settings& configuration) {
   const auto& voters = disk_.voters();
@@ -262,7 +264,8 @@ void process::replace(const mempool::void_batches& old) {
   commit_happened();
 }
 
-/// Behind the messages that the actor has already got.
+/// Schedules the change of a machine to the next epoch, behind the messages that its actor has
+/// already got.
 void process::switch_later(part which) {
   auto& last = passed_us_[static_cast<int>(which)];
   last = std::max(last + 1, home_.now_us() + chance_.between(5, 4 * traits_.commit_us));
@@ -386,6 +389,9 @@ void process::ring(part which, std::uint64_t generation) {
 
 // --- effects, in order
 
+/// Carries out new effects at once, unless they must wait for a commit. With `group_commits`,
+/// the first `persist` starts a commit that takes some time, and all later effects queue behind
+/// it.
 template <class Effect>
 void process::absorb(std::vector<Effect> effects, outbox<Effect>& out, part which) {
   const auto life = life_;

@@ -1,5 +1,15 @@
 // One simulated node: the machines of consensus and mempool, and a model of the actors around
 // them. Owned by the world.
+//
+// It mirrors actors/runtime/messaging/machine_actor.hpp, but makes each step an event of its
+// own: a commit, a message between the two machines, the execution of a block. So crashes and
+// other messages can come between any two of them. A crash drops the machines and all that
+// waits for them; `disk_` survives.
+//
+// A crash can also happen inside a call, at any commit or send. So
+// functions that go on after such a call check `running_`, or compare `life_`, which each start
+// and crash increases. Otherwise a dead node would send the rest of its messages, and the run
+// would miss the bug that this crash should reveal.
 #pragma once
 
 #include "actors/machines/consensus/machine.hpp"

@@ -6,8 +6,8 @@ namespace tallymesh::simulation {
 
 namespace {
 
-/// Consensus ignores a link with more (S3.2). Some that the node does not verify are counted,
-/// too.
+/// Consensus ignores a link with more than 8 (S3.2). The witness stops expecting reports
+/// earlier: its limit is lower, and it also counts signatures that the node does not verify.
 constexpr std::uint64_t tolerated_bad_signatures = 7;
 /// The mempool ignores a link with so many in this time (S3.2).
 constexpr std::size_t tolerated_forgeries = 8;
@@ -117,7 +117,8 @@ void witness::received(const mempool::received& event, const full_cut& final_cut
     show(announced->batch, final_cut, max_bytes, disk);
 }
 
-/// Another batch with the same number is stored and descends from the final cut.
+/// The mempool must report a fork if it has stored exactly one other batch with this number,
+/// and that one descends from the final cut.
 void witness::show(const batch_ptr& batch, const full_cut& final_cut, std::size_t max_bytes,
                    const model_disk& disk) {
   const auto& content = batch->content;

@@ -1,6 +1,11 @@
 // Checks S18 for one node: if it has received two contradicting items, it must report them. If
 // it is unclear whether the node has verified an item, nothing is expected. Owned by the
 // checker.
+//
+// A node may rightly miss a contradiction: it ignores views outside its window, and links with
+// too many bad signatures. To expect a report then would fail correct runs. So the witness has
+// cautious copies of these rules, with a window that is no larger and a limit that is no
+// higher. `shown_` has only the items that the node must have verified.
 #pragma once
 
 #include "tools/lab/simulator/disk.hpp"

@@ -108,6 +108,8 @@ world::world(const options& options)
 
 // --- setting up
 
+/// Chooses the network and the limits of this run. Limits are often far below the real ones, so
+/// that a few dozen operations reach them.
 void world::choose_climate() {
   delta_ms_ = plan_.pick(std::vector<std::int64_t>{100, 200, 500});
   const auto duration_ms =
@@ -159,6 +161,7 @@ process_traits world::choose_traits() {
   return x;
 }
 
+/// Chooses the faulty nodes and their strategies, and creates the processes. A twin has two.
 void world::choose_members() {
   std::vector<node_index> order(nodes_.size);
   for (node_index i = 0; i < nodes_.size; ++i)
@@ -222,7 +225,8 @@ void world::choose_members() {
 
 // --- work
 
-/// `last_us`: from now.
+/// Schedules `total` operations within `last_us` from now. Some are submitted a second time, as
+/// by a client that repeats its request.
 void world::plan_work(std::int64_t total, std::int64_t last_us) {
   std::int64_t when = 0;
   for (std::int64_t i = 0; i < total; ++i) {
@@ -281,6 +285,7 @@ void world::step() {
     each.checks.set_time(now_ms());
   auto due = std::move(slots_[next.slot]);
   free_slots_.push_back(next.slot);
+  // A crash takes the timers and messages of a process with it, even if it runs again by now.
   if (due.to && (!due.to->running() || due.to->life() != due.life)) return;
   if (const auto held = frozen_.find(due.to); held != frozen_.end()) {
     held->second.push_back(std::move(due.content));

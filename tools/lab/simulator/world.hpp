@@ -1,5 +1,16 @@
 // One run of the simulator: virtual time, network, faults, submitted operations, and the checks
 // at the end. Used for one run only. One thread.
+//
+// A run is a loop over one queue of events, ordered by their virtual time and then by their
+// creation. Messages, timers, commits and faults are all such events, and time jumps from one
+// to the next. The run has three phases: faults until `heal_us_`; then all accepted operations
+// must become final; then the mesh must stay idle (judgement.cpp).
+//
+// A run must depend on nothing but its options, or a failure could not be repeated. So nothing
+// here may read a real clock, or act in an order that depends on addresses. Tests also record
+// seeds that show certain bugs. One more call of a random source shifts all its later numbers,
+// and these seeds then show something else. That is why faults, network and operations each
+// have their own source, and why newer faults are strategies that a run must ask for.
 #pragma once
 
 #include "tools/lab/simulator/adversary.hpp"
@@ -73,6 +84,7 @@ public:
     ++outcome_.situations[static_cast<std::size_t>(situation)];
   }
   void count_reads(std::size_t ended) { outcome_.reads += ended; }
+  /// Adds to the digest of the trace, by which tests check that a seed repeats exactly.
   void fold(std::uint64_t x) { outcome_.trace_digest = mix(outcome_.trace_digest ^ x); }
   template <class F>
   void note(const process* process, F text) {
@@ -101,7 +113,7 @@ private:
   };
   struct link {
     int cuts = 0;    ///< number of partitions that cut it
-    bool up = false; ///< as the sender knows it
+    bool up = false; ///< as the sender knows it, which can be out of date
     std::uint64_t session = 0;
     std::optional<line_quality> own; ///< overrides the quality of all lines
     std::uint64_t bytes_per_s = 0;   ///< 0: unlimited
