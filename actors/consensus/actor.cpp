@@ -58,12 +58,12 @@ recovered load(const node::context& context, const node::epoch_state& epoch) {
   return recovered;
 }
 
-void serve(self_ptr self, const serve_range& x) {
+void serve(self_ptr self, const serve_range& request) {
   const auto& state = self->state;
-  auto range = state.context->ledger->blocks.range(x.from, node::served_blocks,
+  auto range = state.context->ledger->blocks.range(request.from, node::served_blocks,
                                                    node::served_block_bytes);
-  if (range) return state.peers.send(self, x.to, std::move(*range));
-  node::serve_from_archive(self, x.to, fetch_range{x.from}, range.error());
+  if (range) return state.peers.send(self, request.to, std::move(*range));
+  node::serve_from_archive(self, request.to, fetch_range{request.from}, range.error());
 }
 
 /// S16.4: the machine has found votes of this node that its log lacks, so the data directory is
@@ -102,9 +102,9 @@ void flush(self_ptr self) {
                   [&](cut_wanted& x) { self->send(core.mempool, std::move(x)); },
                   [&](batches_wanted& x) { self->send(core.mempool, std::move(x)); },
                   [&](pace_changed& x) { self->send(core.mempool, x); },
-                  [&](subscriptions_changed& x) {
-                    log_source(context, x.source);
-                    self->send(core.mempool, std::move(x));
+                  [&](subscriptions_changed& changed) {
+                    log_source(context, changed.source);
+                    self->send(core.mempool, std::move(changed));
                   },
                   [&](deliver& x) { self->send(core.contract_executor, std::move(x)); },
                   [&](serve_range& x) { serve(self, x); },
@@ -112,9 +112,9 @@ void flush(self_ptr self) {
                   [&](observed& x) { node::keep_evidence(context, x.proof); },
                   [&](read_round_ended& x) { self->send(state.wired->subscriptions, x); },
                   [&](stop_voting& x) { observe_from_now_on(self, x.reason); },
-                  [&](halted& x) {
-                    spdlog::critical("consensus stopped: {}", x.reason);
-                    context.registry.stopped(x.reason);
+                  [&](halted& halt) {
+                    spdlog::critical("consensus stopped: {}", halt.reason);
+                    context.registry.stopped(halt.reason);
                   },
               });
   auto seen = state.machine->look();
@@ -129,14 +129,14 @@ void flush(self_ptr self) {
 }
 
 settings machine_settings(const node::context& context, const node::epoch_state& epoch) {
-  settings x;
-  x.nodes = epoch.nodes;
-  x.keys = epoch.keys;
-  x.retired = epoch.retired;
+  settings chosen;
+  chosen.nodes = epoch.nodes;
+  chosen.keys = epoch.keys;
+  chosen.retired = epoch.retired;
   if (const auto* plan = find_plan(context.genesis().recoveries, epoch.nodes.epoch))
-    x.recovery = *plan;
-  x.delta_ms = context.config.consensus.delta.count();
-  return x;
+    chosen.recovery = *plan;
+  chosen.delta_ms = context.config.consensus.delta.count();
+  return chosen;
 }
 
 caf::behavior behaviour(self_ptr self, node::context_ptr context) {

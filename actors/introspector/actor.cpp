@@ -71,25 +71,26 @@ void show(const requester& requester, const question& question) {
   }
 }
 
-void answer_question(const requester& requester, const question& x) {
+void answer_question(const requester& requester, const question& question) {
   const auto& session = requester.current_session();
-  if (needs_control(x.about) && session.identity.role != introspection::role::control) {
-    auto entry = audit_entry_of(session, to_string(x.about));
+  if (needs_control(question.about) && session.identity.role != introspection::role::control) {
+    auto entry = audit_entry_of(session, to_string(question.about));
     entry.outcome = to_string(errc::forbidden);
     requester.self->state.context->audit->add(std::move(entry));
-    log_limited(requester.self, session, "refused",
-                fmt::format("refused `{}`, which needs the role control", to_string(x.about)));
+    log_limited(
+        requester.self, session, "refused",
+        fmt::format("refused `{}`, which needs the role control", to_string(question.about)));
     return requester.refuse("operator " + session.identity.name + " may only read; `"
-                            + std::string(to_string(x.about))
+                            + std::string(to_string(question.about))
                             + "` needs role = \"control\" in this node's config");
   }
-  show(requester, x);
+  show(requester, question);
 }
 
 /// Estimated processor time that other actors need for the answer.
-std::int64_t cost_elsewhere_us(topic x) {
+std::int64_t cost_elsewhere_us(topic about) {
   constexpr std::int64_t asking_another_us = 1000;
-  switch (x) {
+  switch (about) {
   case topic::state:
   case topic::mailbox:
   case topic::consensus:
@@ -175,12 +176,13 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
         const auto known_operator = std::ranges::find(known, key, &configs::node_operator::key);
         if (known_operator == known.end())
           return; // no longer listed: peer links will end the connection
-        auto& x = self->state.sessions[serial];
-        if (x.handle != handle) x.since_ms = node::now().wall_ms;
-        x.identity = *known_operator; // for a known session, too: its role may have changed
-        x.address = address;
-        if (std::exchange(x.handle, handle) != handle)
-          self->state.context->audit->add(audit_entry_of(x, "connect"));
+        auto& session = self->state.sessions[serial];
+        if (session.handle != handle) session.since_ms = node::now().wall_ms;
+        session.identity =
+            *known_operator; // for a known session, too: its role may have changed
+        session.address = address;
+        if (std::exchange(session.handle, handle) != handle)
+          self->state.context->audit->add(audit_entry_of(session, "connect"));
       },
       [=](operator_down_atom, std::uint64_t serial) {
         end_streams_of(self, serial);

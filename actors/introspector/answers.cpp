@@ -454,15 +454,15 @@ config_report config(const node::context& context) {
 
 namespace {
 
-void add_receipt(operation_report& out, const receipt& x, std::int64_t head_height) {
+void add_receipt(operation_report& out, const receipt& receipt, std::int64_t head_height) {
   out.where = "executed";
-  out.height = x.height;
+  out.height = receipt.height;
   out.head = head_height;
-  out.position = x.position;
-  out.lane = x.lane;
-  out.batch = x.seq;
-  out.outcome = to_string(x.result);
-  out.detail = detail_with_step(x);
+  out.position = receipt.position;
+  out.lane = receipt.lane;
+  out.batch = receipt.seq;
+  out.outcome = to_string(receipt.result);
+  out.detail = detail_with_step(receipt);
 }
 
 /// Searches the batches that are not final yet. Limited; `out` says if there were more.

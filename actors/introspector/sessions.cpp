@@ -20,11 +20,11 @@ introspection::introspector_report describe_sessions(const actor_state& state) {
   return report;
 }
 
-void send_answer(self_ptr self, std::uint64_t session, const introspection::answer& x) {
+void send_answer(self_ptr self, std::uint64_t session, const introspection::answer& answer) {
   const auto at = self->state.sessions.find(session);
   if (at == self->state.sessions.end()) return; // disconnected
   self->send(at->second.handle, frame_atom::value,
-             std::make_shared<const bytes>(make_frame(x)));
+             std::make_shared<const bytes>(make_frame(answer)));
 }
 
 void requester::answer(value_map body) const {

@@ -79,7 +79,7 @@ struct requester {
   const struct session& current_session() const { return self->state.sessions.at(session); }
 };
 
-void send_answer(self_ptr self, std::uint64_t session, const introspection::answer& x);
+void send_answer(self_ptr self, std::uint64_t session, const introspection::answer& answer);
 
 /// Logs what an operator did or tried. At most 5 lines a minute of each kind and operator, so
 /// that operators who may only read cannot fill the log.

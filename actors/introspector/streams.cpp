@@ -19,7 +19,7 @@ static void keep_ticking(self_ptr self) {
   self->delayed_send(self, tick_every, tick_atom::value);
 }
 
-static bool add_stream(const requester& requester, stream x) {
+static bool add_stream(const requester& requester, stream added) {
   auto& streams = requester.self->state.streams;
   const auto own = std::count_if(streams.begin(), streams.end(), [&](const stream& each) {
     return each.session == requester.session;
@@ -28,9 +28,9 @@ static bool add_stream(const requester& requester, stream x) {
     requester.refuse("this connection has 4 streams, which is the maximum; stop one first");
     return false;
   }
-  x.session = requester.session;
-  x.number = requester.number;
-  streams.push_back(x);
+  added.session = requester.session;
+  added.number = requester.number;
+  streams.push_back(added);
   keep_ticking(requester.self);
   return true;
 }
@@ -155,8 +155,8 @@ static bool serve(self_ptr self, stream& stream) {
   return !ends;
 }
 
-static void end_stream(self_ptr self, const stream& x) {
-  if (x.about != topic::trace) return;
+static void end_stream(self_ptr self, const stream& stream) {
+  if (stream.about != topic::trace) return;
   the_trace.end();
   self->state.tracing = false;
 }

@@ -44,8 +44,8 @@ struct broadcast {
   wire_message message;
 };
 /// S31.1: of all broadcasts, observers get only the status.
-inline bool concerns_observers(const wire_message& x) {
-  return std::holds_alternative<status>(x);
+inline bool concerns_observers(const wire_message& message) {
+  return std::holds_alternative<status>(message);
 }
 /// To these peers. The owner encodes the message only once.
 struct multicast {

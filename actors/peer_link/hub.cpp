@@ -39,11 +39,11 @@ void cut(io::connection_handle handle) { ::shutdown(static_cast<int>(handle.id()
 
 /// Whether the failure of a connection needs no log line: it is a probe, the peer has retired,
 /// or the peer's host has more addresses to try.
-bool may_fail_silently(const connection& x) {
-  return x.is_probe
-         || (x.dialed
-             && (x.dialed->identity.is_retired
-                 || (!x.has_received && !x.dialed->untried.empty())));
+bool may_fail_silently(const connection& connection) {
+  return connection.is_probe
+         || (connection.dialed
+             && (connection.dialed->identity.is_retired
+                 || (!connection.has_received && !connection.dialed->untried.empty())));
 }
 
 } // namespace
@@ -61,8 +61,8 @@ caf::behavior hub::make_behavior() {
   set_exception_handler([](std::exception_ptr& exception) -> caf::error {
     try {
       std::rethrow_exception(exception);
-    } catch (const std::exception& x) {
-      spdlog::error("peer links: stopped by an error: {}", x.what());
+    } catch (const std::exception& raised) {
+      spdlog::error("peer links: stopped by an error: {}", raised.what());
     } catch (...) {
       spdlog::error("peer links: stopped by an unknown error");
     }
@@ -83,21 +83,21 @@ caf::behavior hub::make_behavior() {
   return {
       [=, this](io::new_data_msg& m) {
         timely([&] {
-          if (auto* x = by_handle(m.handle)) receive(*x, m.buf);
+          if (auto* connection = by_handle(m.handle)) receive(*connection, m.buf);
         });
       },
       [=, this](const io::data_transferred_msg& m) {
         timely([&] {
-          auto* x = by_handle(m.handle);
-          if (x == nullptr) return;
-          x->unsent_bytes = m.remaining;
-          if (x->with) x->with->totals.bytes_out += m.written;
-          if (x->at == connection::stage::up) pump(*x);
+          auto* connection = by_handle(m.handle);
+          if (connection == nullptr) return;
+          connection->unsent_bytes = m.remaining;
+          if (connection->with) connection->with->totals.bytes_out += m.written;
+          if (connection->at == connection::stage::up) pump(*connection);
         });
       },
       [=, this](wake_atom, std::uint64_t serial) {
         timely([&] {
-          if (auto* x = by_serial(serial)) pump(*x);
+          if (auto* connection = by_serial(serial)) pump(*connection);
         });
       },
       [=, this](const io::new_connection_msg& m) { timely([&] { accept(m.handle); }); },
@@ -106,7 +106,7 @@ caf::behavior hub::make_behavior() {
           // CAF still holds the file descriptor, and would keep it for output that the other
           // side never reads.
           cut(m.handle);
-          if (auto* x = by_handle(m.handle)) closed_by_other_side(*x);
+          if (auto* connection = by_handle(m.handle)) closed_by_other_side(*connection);
         });
       },
       [=, this](const io::acceptor_closed_msg&) {
@@ -137,7 +137,7 @@ caf::behavior hub::make_behavior() {
       },
       [=, this](read_on_atom, std::uint64_t serial) {
         timely([&] {
-          if (auto* x = by_serial(serial)) resume_reading(*x);
+          if (auto* connection = by_serial(serial)) resume_reading(*connection);
         });
       },
       [=, this](sink_atom, const caf::actor& sink) {
@@ -150,12 +150,13 @@ caf::behavior hub::make_behavior() {
       },
       [=, this](operators_atom, const caf::actor& sink) {
         operators_sink_ = sink;
-        for (const auto& [x, session] : operator_links())
-          if (x->at == connection::stage::up) session->report_up(*x);
+        for (const auto& [connection, session] : operator_links())
+          if (connection->at == connection::stage::up) session->report_up(*connection);
       },
       [=, this](cut_atom, std::uint64_t serial) {
         timely([&] {
-          if (auto* x = by_serial(serial)) block(*x, "it sent an invalid question");
+          if (auto* connection = by_serial(serial))
+            block(*connection, "it sent an invalid question");
         });
       },
       [=, this](operators_atom, operator_list list) {
@@ -176,8 +177,8 @@ caf::behavior hub::make_behavior() {
 void hub::on_exit() {
   stopping_ = true;
   while (!connections_.empty()) {
-    auto& x = *connections_.begin()->second;
-    finish(x, ending::at_once, "this node stops its links");
+    auto& connection = *connections_.begin()->second;
+    finish(connection, ending::at_once, "this node stops its links");
   }
   if (resolver_ && !settings_.resolver) send_exit(resolver_, caf::exit_reason::user_shutdown);
   resolver_ = nullptr;
@@ -247,11 +248,11 @@ void hub::replace_peers(const std::vector<peer_identity>& all) {
 void hub::remove_peer(node_index index) {
   const auto peer = std::move(peers_.extract(index).mapped());
   std::vector<connection*> open;
-  for (const auto& [id, x] : connections_)
-    if (x->with == peer) open.push_back(x.get());
-  for (auto* x : open) {
-    x->dialed = nullptr; // it is not dialed again
-    finish(*x, ending::at_once, "its key is no longer that of a peer");
+  for (const auto& [id, connection] : connections_)
+    if (connection->with == peer) open.push_back(connection.get());
+  for (auto* connection : open) {
+    connection->dialed = nullptr; // it is not dialed again
+    finish(*connection, ending::at_once, "its key is no longer that of a peer");
   }
 }
 
@@ -319,17 +320,17 @@ void hub::resolve(peer_session& peer) {
 }
 
 connection& hub::add(io::connection_handle handle, std::string address) {
-  auto& x = connections_[handle.id()];
-  TALLYMESH_INVARIANT(!x); // file descriptors are unique
-  x = std::make_unique<connection>();
-  x->handle = handle;
-  x->serial = ++last_serial_;
-  serials_[x->serial] = x.get();
-  x->address = std::move(address);
-  x->opened = x->received = x->sent = now_;
+  auto& added = connections_[handle.id()];
+  TALLYMESH_INVARIANT(!added); // file descriptors are unique
+  added = std::make_unique<connection>();
+  added->handle = handle;
+  added->serial = ++last_serial_;
+  serials_[added->serial] = added.get();
+  added->address = std::move(address);
+  added->opened = added->received = added->sent = now_;
   configure_read(handle, io::receive_policy::at_most(unauthenticated_read_bytes));
   ack_writes(handle, true);
-  return *x;
+  return *added;
 }
 
 void hub::accept(io::connection_handle handle) {
@@ -350,10 +351,10 @@ void hub::limit_unauthenticated(const std::string& new_address) {
   const auto max_count = std::max(settings_.limits.unauthenticated_connections, peers_.size());
   if (count < max_count) return;
   connection* victim = nullptr;
-  const auto better = [&](const connection& x) {
+  const auto better = [&](const connection& candidate) {
     if (victim == nullptr) return true;
-    const auto mine = by_address[x.address], other = by_address[victim->address];
-    return mine != other ? mine > other : x.serial < victim->serial;
+    const auto mine = by_address[candidate.address], other = by_address[victim->address];
+    return mine != other ? mine > other : candidate.serial < victim->serial;
   };
   for (const auto& [id, link] : connections_)
     if (!link->dialed && link->at == connection::stage::handshake && better(*link))
@@ -365,19 +366,20 @@ void hub::limit_unauthenticated(const std::string& new_address) {
 /// Called during the TLS handshake with the other side's key. If that is the key of a peer or
 /// an operator, the connection gets its session. The lower index dials, so a connection from a
 /// peer with a higher index is only a probe (twins.cpp).
-bool hub::admit(connection& x, const public_key& key) {
-  if (x.dialed) return x.dialed->identity.link_key == key;
+bool hub::admit(connection& connection, const public_key& key) {
+  if (connection.dialed) return connection.dialed->identity.link_key == key;
   for (const auto& [index, peer] : peers_)
     if (peer->identity.link_key == key) {
-      x.is_probe = is_dialed_by_us(*peer);
-      x.with = peer;
+      connection.is_probe = is_dialed_by_us(*peer);
+      connection.with = peer;
       return true;
     }
-  const auto& delegated = x.tls->peer_delegation();
+  const auto& delegated = connection.tls->peer_delegation();
   for (const auto& each : *operators_) // members are last
     if (each.is_member ? delegated && delegated->member == each.key && delegated->is_for(key)
                        : each.key == key) {
-      x.with = std::make_shared<operator_session>(each, settings_.limits, operators_sink_);
+      connection.with =
+          std::make_shared<operator_session>(each, settings_.limits, operators_sink_);
       return true;
     }
   return false;
@@ -411,13 +413,13 @@ void hub::receive(connection& connection, const std::vector<char>& wire) {
   if (connection.pong_due || connection.sending) pump(connection);
 }
 
-/// False if the connection has ended; then `x` is destroyed.
-bool hub::read_frames(connection& x, bytes_view plain) {
+/// False if the connection has ended; then `connection` is destroyed.
+bool hub::read_frames(connection& connection, bytes_view plain) {
   for (;;) {
-    auto frame = x.reader.next(plain);
-    if (!frame) return fail(x, frame.error()), false;
+    auto frame = connection.reader.next(plain);
+    if (!frame) return fail(connection, frame.error()), false;
     if (!*frame) return true;
-    if (!take(x, std::move(**frame))) return false;
+    if (!take(connection, std::move(**frame))) return false;
   }
 }
 
@@ -489,29 +491,29 @@ std::string hub::check_fence(peer_session& peer, const digest& plan) {
          + ", and this node has not; see `tally node recover`";
 }
 
-/// False if the connection has ended; then `x` is destroyed.
-bool hub::take_hello(connection& x, bytes_view body) {
+/// False if the connection has ended; then `connection` is destroyed.
+bool hub::take_hello(connection& connection, bytes_view body) {
   const auto theirs = hello_in(body);
   if (theirs.chain != settings_.chain)
-    return refuse(x, "hello",
+    return refuse(connection, "hello",
                   "its chain is " + theirs.chain.short_hex() + ", ours is "
                       + settings_.chain.short_hex() + "; compare the genesis files"),
            false;
-  auto* peer = dynamic_cast<peer_session*>(x.with.get());
+  auto* peer = dynamic_cast<peer_session*>(connection.with.get());
   if (peer != nullptr && settings_.registry)
     settings_.registry->set_release(peer->identity.index, theirs.runs);
   const auto protocol = common_protocol(this_release(), theirs.runs);
-  if (!protocol) return refuse(x, "hello", protocol.error().context), false;
-  x.protocol = *protocol;
-  x.process = theirs.process;
+  if (!protocol) return refuse(connection, "hello", protocol.error().context), false;
+  connection.protocol = *protocol;
+  connection.process = theirs.process;
   if (peer != nullptr) {
     if (const auto why = check_fence(*peer, theirs.plan); !why.empty())
-      return refuse(x, "recovery", why), false;
-    look_for_twin(x, *peer);
+      return refuse(connection, "recovery", why), false;
+    look_for_twin(connection, *peer);
   }
-  if (!x.is_probe) return come_up(x);
-  if (x.dialed) return true; // the other side may still report a twin
-  return finish(x, ending::let_finish, "it was a probe"), false;
+  if (!connection.is_probe) return come_up(connection);
+  if (connection.dialed) return true; // the other side may still report a twin
+  return finish(connection, ending::let_finish, "it was a probe"), false;
 }
 
 /// False if the connection was refused; then `connection` is destroyed.
@@ -558,28 +560,29 @@ bool hub::come_up(connection& connection) {
   return true;
 }
 
-void hub::resume_reading(connection& x) {
-  if (!x.paused || !x.credit->is_low()) return;
-  x.paused = false;
-  x.received = now_; // nothing was received because we did not read
-  trigger(x.handle);
+void hub::resume_reading(connection& connection) {
+  if (!connection.paused || !connection.credit->is_low()) return;
+  connection.paused = false;
+  connection.received = now_; // nothing was received because we did not read
+  trigger(connection.handle);
 }
 
 // --- writing
 
-/// False if the connection was refused; then `x` is destroyed.
-bool hub::send_hello(connection& x) {
-  x.sent_hello = true;
-  if (const auto why = reason_to_refuse(x); !why.empty()) return send_refusal(x, why), false;
-  write_plain(x, hello_frame({settings_.chain, process_, settings_.last_plan()}));
+/// False if the connection was refused; then `connection` is destroyed.
+bool hub::send_hello(connection& connection) {
+  connection.sent_hello = true;
+  if (const auto why = reason_to_refuse(connection); !why.empty())
+    return send_refusal(connection, why), false;
+  write_plain(connection, hello_frame({settings_.chain, process_, settings_.last_plan()}));
   return true;
 }
 
 /// Tells the other side why its connection ends. Only for authenticated connections.
-void hub::send_refusal(connection& x, const std::string& why) {
-  write_plain(x, refusal_frame(why));
-  flush(x.handle);
-  refuse(x, "operators", why);
+void hub::send_refusal(connection& connection, const std::string& why) {
+  write_plain(connection, refusal_frame(why));
+  flush(connection.handle);
+  refuse(connection, "operators", why);
 }
 
 /// Moves frames from the queue to the write buffer until that is full.
@@ -634,62 +637,68 @@ std::size_t hub::stage_frames(connection& connection, bytes& plain) {
 
 /// Writes a frame that bypasses the queue. It is dropped while a large frame is half written,
 /// because frames cannot be interleaved. The parts of that one show the peer that we are alive.
-void hub::write_control(connection& x, bytes_view frame) {
-  if (x.sending) return;
-  write_plain(x, frame);
+void hub::write_control(connection& connection, bytes_view frame) {
+  if (connection.sending) return;
+  write_plain(connection, frame);
 }
 
-void hub::write_plain(connection& x, bytes_view plain) {
-  if (auto sent = x.tls->send(plain); !sent) {
-    spdlog::error("link to {}: cannot encrypt: {}", x.with->name(), sent.error().context);
-    return cut(x.handle); // the event loop then reports the connection as closed
+void hub::write_plain(connection& connection, bytes_view plain) {
+  if (auto sent = connection.tls->send(plain); !sent) {
+    spdlog::error("link to {}: cannot encrypt: {}", connection.with->name(),
+                  sent.error().context);
+    return cut(connection.handle); // the event loop then reports the connection as closed
   }
-  auto& out = wr_buf(x.handle);
+  auto& out = wr_buf(connection.handle);
   const auto before = out.size();
-  x.tls->drain(out);
-  x.unsent_bytes += out.size() - before;
-  x.sent = now_;
+  connection.tls->drain(out);
+  connection.unsent_bytes += out.size() - before;
+  connection.sent = now_;
 }
 
-void hub::flush_output(connection& x) {
-  auto& out = wr_buf(x.handle);
+void hub::flush_output(connection& connection) {
+  auto& out = wr_buf(connection.handle);
   const auto before = out.size();
-  x.tls->drain(out);
-  x.unsent_bytes += out.size() - before;
-  flush(x.handle);
+  connection.tls->drain(out);
+  connection.unsent_bytes += out.size() - before;
+  flush(connection.handle);
 }
 
 // --- ending
 
-void hub::refuse(connection& x, const std::string& kind, const std::string& why) {
-  if (x.with && x.at == connection::stage::handshake && !x.is_probe)
-    ++x.with->totals.handshake_failures;
-  if (!may_fail_silently(x))
-    log_.note(now_, kind, x.address,
-              fmt::format("{} {} refused: {}", x.dialed ? "link to" : "connection from",
-                          x.with ? x.with->name() + " (" + x.address + ")" : x.address, why));
-  finish(x, ending::let_finish, why);
+void hub::refuse(connection& connection, const std::string& kind, const std::string& why) {
+  if (connection.with && connection.at == connection::stage::handshake && !connection.is_probe)
+    ++connection.with->totals.handshake_failures;
+  if (!may_fail_silently(connection))
+    log_.note(
+        now_, kind, connection.address,
+        fmt::format("{} {} refused: {}", connection.dialed ? "link to" : "connection from",
+                    connection.with ? connection.with->name() + " (" + connection.address + ")"
+                                    : connection.address,
+                    why));
+  finish(connection, ending::let_finish, why);
 }
 
-void hub::fail(connection& x, const error& why) {
-  if (why.code == errc::unavailable && x.at == connection::stage::up)
-    return finish(x, ending::at_once, why.context);
-  refuse(x, std::string(to_string(why.code)), why.context);
+void hub::fail(connection& connection, const error& why) {
+  if (why.code == errc::unavailable && connection.at == connection::stage::up)
+    return finish(connection, ending::at_once, why.context);
+  refuse(connection, std::string(to_string(why.code)), why.context);
 }
 
-void hub::closed_by_other_side(connection& x) {
-  if (x.at == connection::stage::up)
-    return finish(x, ending::at_once, "the other side closed it");
-  if (!x.dialed || may_fail_silently(x)) return finish(x, ending::at_once, "closed");
-  const auto& name = x.dialed->name();
-  if (x.has_received) ++x.dialed->totals.handshake_failures;
+void hub::closed_by_other_side(connection& connection) {
+  if (connection.at == connection::stage::up)
+    return finish(connection, ending::at_once, "the other side closed it");
+  if (!connection.dialed || may_fail_silently(connection))
+    return finish(connection, ending::at_once, "closed");
+  const auto& name = connection.dialed->name();
+  if (connection.has_received) ++connection.dialed->totals.handshake_failures;
   log_.note(
-      now_, x.has_received ? "closed" : "dial", name,
-      x.has_received
+      now_, connection.has_received ? "closed" : "dial", name,
+      connection.has_received
           ? fmt::format("{} at {} closed the connection during the handshake; trying again",
-                        name, x.address)
-          : fmt::format("{} cannot be reached at {}: refused; trying again", name, x.address));
-  finish(x, ending::at_once, "closed");
+                        name, connection.address)
+          : fmt::format("{} cannot be reached at {}: refused; trying again", name,
+                        connection.address));
+  finish(connection, ending::at_once, "closed");
 }
 
 /// Destroys `connection`.
@@ -798,16 +807,17 @@ void hub::check_deadlines(connection& connection) {
 /// Warns that a peer receives too slowly. The queue of a dead peer overflows, too, and the
 /// warning would mislead then. So it waits until the peer has sent something after the
 /// overflow.
-void hub::log_overflows(connection& x) {
-  const auto overflows = x.queue->overflows();
-  if (std::exchange(x.overflows_seen, overflows) != overflows && !x.overflowed)
-    x.overflowed = now_;
-  if (!x.overflowed || x.received <= *x.overflowed) return;
-  x.overflowed.reset();
-  log_.note(now_, "dropped", x.with->name(),
+void hub::log_overflows(connection& connection) {
+  const auto overflows = connection.queue->overflows();
+  if (std::exchange(connection.overflows_seen, overflows) != overflows
+      && !connection.overflowed)
+    connection.overflowed = now_;
+  if (!connection.overflowed || connection.received <= *connection.overflowed) return;
+  connection.overflowed.reset();
+  log_.note(now_, "dropped", connection.with->name(),
             fmt::format("{} receives too slowly: {} frames to it dropped so far; it fetches "
                         "what it needs later",
-                        x.with->name(), overflows));
+                        connection.with->name(), overflows));
 }
 
 std::vector<link_info> hub::report() const {

@@ -100,16 +100,16 @@ private:
   void accept(caf::io::connection_handle handle);
   connection& add(caf::io::connection_handle handle, std::string address);
   void limit_unauthenticated(const std::string& new_address);
-  bool admit(connection& x, const public_key& key);
+  bool admit(connection& connection, const public_key& key);
 
   // Reading
   void receive(connection& connection, const std::vector<char>& wire);
-  bool read_frames(connection& x, bytes_view plain);
+  bool read_frames(connection& connection, bytes_view plain);
   bool take(connection& connection, link_frame frame);
-  bool take_hello(connection& x, bytes_view body);
+  bool take_hello(connection& connection, bytes_view body);
   std::string check_fence(peer_session& peer, const digest& plan);
   bool come_up(connection& connection);
-  void resume_reading(connection& x);
+  void resume_reading(connection& connection);
 
   // Operators, see operators.cpp
   struct operator_link {
@@ -118,8 +118,8 @@ private:
   };
   std::vector<operator_link> operator_links() const;
   void replace_operators(operator_list list);
-  void block(connection& x, const std::string& why);
-  std::string reason_to_refuse(const connection& x);
+  void block(connection& connection, const std::string& why);
+  std::string reason_to_refuse(const connection& connection);
   std::string make_room_for_operator(const operator_session& arriving);
 
   // Nodes that run twice, see twins.cpp
@@ -127,34 +127,34 @@ private:
   std::chrono::milliseconds probe_interval() const;
   steady_clock::time_point twin_expiry() const;
   void send_probes();
-  void look_for_twin(connection& x, peer_session& peer);
+  void look_for_twin(connection& connection, peer_session& peer);
 
   // The links of all nodes, see link_reports.cpp
   void report_links();
-  bool take_links(connection& x, bytes_view body);
+  bool take_links(connection& connection, bytes_view body);
   void take_vouch(const connection& link);
   void forget_links(const session& with);
 
   // Writing
-  bool send_hello(connection& x);
-  void send_refusal(connection& x, const std::string& why);
+  bool send_hello(connection& connection);
+  void send_refusal(connection& connection, const std::string& why);
   void pump(connection& connection);
   std::size_t stage_frames(connection& connection, bytes& plain);
-  void write_control(connection& x, bytes_view frame);
-  void write_plain(connection& x, bytes_view plain);
-  void flush_output(connection& x);
+  void write_control(connection& connection, bytes_view frame);
+  void write_plain(connection& connection, bytes_view plain);
+  void flush_output(connection& connection);
 
   // Ending
-  void refuse(connection& x, const std::string& kind, const std::string& why);
-  void fail(connection& x, const error& why);
+  void refuse(connection& connection, const std::string& kind, const std::string& why);
+  void fail(connection& connection, const error& why);
   void finish(connection& connection, ending manner, const std::string& why);
-  void closed_by_other_side(connection& x);
+  void closed_by_other_side(connection& connection);
   void take_down(connection& connection, const std::string& why);
   void log_link(const session& with, int level, const std::string& line);
 
   void tick();
   void check_deadlines(connection& connection);
-  void log_overflows(connection& x);
+  void log_overflows(connection& connection);
   std::vector<link_info> report() const;
   connection* by_handle(caf::io::connection_handle handle);
   connection* by_serial(std::uint64_t serial);

@@ -33,12 +33,12 @@ void hub::report_links() {
 }
 
 /// The key of the connection selects the row, so a peer cannot speak for another node. False if
-/// the connection has ended; then `x` is destroyed.
-bool hub::take_links(connection& x, bytes_view body) {
+/// the connection has ended; then `connection` is destroyed.
+bool hub::take_links(connection& connection, bytes_view body) {
   auto row = links_in(body);
-  if (!row) return fail(x, row.error()), false;
-  const auto* peer = dynamic_cast<const peer_session*>(x.with.get());
-  if (settings_.registry && peer != nullptr && peer->link == &x)
+  if (!row) return fail(connection, row.error()), false;
+  const auto* peer = dynamic_cast<const peer_session*>(connection.with.get());
+  if (settings_.registry && peer != nullptr && peer->link == &connection)
     settings_.registry->set(peer->identity.index, std::move(*row), now_);
   return true;
 }

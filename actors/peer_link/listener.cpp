@@ -88,13 +88,13 @@ bool listener::new_connection() {
 }
 
 std::string listener::addr() const {
-  const auto x = net::local_addr_of_fd(acceptor_.fd());
-  return x ? *x : std::string{};
+  const auto address = net::local_addr_of_fd(acceptor_.fd());
+  return address ? *address : std::string{};
 }
 
 std::uint16_t listener::port() const {
-  const auto x = net::local_port_of_fd(acceptor_.fd());
-  return x ? *x : std::uint16_t{0};
+  const auto number = net::local_port_of_fd(acceptor_.fd());
+  return number ? *number : std::uint16_t{0};
 }
 
 bool listener::accept_policy::try_accept(net::native_socket& accepted,

@@ -9,38 +9,38 @@ namespace tallymesh::peer_link {
 
 std::vector<hub::operator_link> hub::operator_links() const {
   std::vector<operator_link> out;
-  for (const auto& [id, x] : connections_)
-    if (const auto* session = dynamic_cast<const operator_session*>(x->with.get()))
-      out.push_back({x.get(), session});
+  for (const auto& [id, connection] : connections_)
+    if (const auto* session = dynamic_cast<const operator_session*>(connection->with.get()))
+      out.push_back({connection.get(), session});
   return out;
 }
 
 void hub::replace_operators(operator_list list) {
   operators_ = std::move(list);
-  for (const auto& [x, session] : operator_links()) {
+  for (const auto& [connection, session] : operator_links()) {
     const auto& key = session->key;
     const bool is_listed = std::any_of(operators_->begin(), operators_->end(),
                                        [&](const auto& each) { return each.key == key; });
     if (!is_listed)
-      finish(*x, ending::at_once, "its key is no longer listed");
-    else if (x->at == connection::stage::up)
-      session->report_up(*x); // its role may have changed
+      finish(*connection, ending::at_once, "its key is no longer listed");
+    else if (connection->at == connection::stage::up)
+      session->report_up(*connection); // its role may have changed
   }
 }
 
 /// Ends the connection and refuses its key for a while, so that reconnecting does not help.
-void hub::block(connection& x, const std::string& why) {
-  if (const auto* session = dynamic_cast<const operator_session*>(x.with.get()))
+void hub::block(connection& connection, const std::string& why) {
+  if (const auto* session = dynamic_cast<const operator_session*>(connection.with.get()))
     blocked_until_[session->key] = now_ + settings_.limits.operator_kept_out;
-  finish(x, ending::at_once, why);
+  finish(connection, ending::at_once, why);
 }
 
 /// Why the other side cannot connect now, as it is told; empty if it can.
-std::string hub::reason_to_refuse(const connection& x) {
-  if (const auto* peer = dynamic_cast<const peer_session*>(x.with.get());
+std::string hub::reason_to_refuse(const connection& connection) {
+  if (const auto* peer = dynamic_cast<const peer_session*>(connection.with.get());
       peer != nullptr && now_ < peer->kept_down_until)
     return "an operator has cut this link";
-  const auto* session = dynamic_cast<const operator_session*>(x.with.get());
+  const auto* session = dynamic_cast<const operator_session*>(connection.with.get());
   if (session == nullptr) return "";
   if (!operators_sink_) return "the node is still starting; try again";
   const auto left =

@@ -37,8 +37,8 @@ void send_queue::close() {
 shared_frame receive_credit::lend(bytes body) {
   const auto charged = body.size() + frame_overhead_bytes;
   in_flight_bytes_ += charged;
-  auto give_back_late = [credit = shared_from_this(), charged](const bytes* x) {
-    delete x;
+  auto give_back_late = [credit = shared_from_this(), charged](const bytes* frame) {
+    delete frame;
     credit->give_back(charged);
   };
   return shared_frame(new bytes(std::move(body)), std::move(give_back_late));

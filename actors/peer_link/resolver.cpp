@@ -26,10 +26,11 @@ std::vector<std::string> resolve(const std::string& host, int flags) {
   if (::getaddrinfo(host.c_str(), nullptr, &hints, &found) != 0) return {};
   const std::unique_ptr<addrinfo, void (*)(addrinfo*)> all{found, &::freeaddrinfo};
   std::vector<std::string> addresses;
-  for (const auto* x = found; x != nullptr && addresses.size() < max_addresses; x = x->ai_next)
-    if (char text[NI_MAXHOST];
-        ::getnameinfo(x->ai_addr, x->ai_addrlen, text, sizeof text, nullptr, 0, NI_NUMERICHOST)
-        == 0)
+  for (const auto* entry = found; entry != nullptr && addresses.size() < max_addresses;
+       entry = entry->ai_next)
+    if (char text[NI_MAXHOST]; ::getnameinfo(entry->ai_addr, entry->ai_addrlen, text,
+                                             sizeof text, nullptr, 0, NI_NUMERICHOST)
+                               == 0)
       addresses.emplace_back(text);
   return addresses;
 }

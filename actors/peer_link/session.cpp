@@ -14,8 +14,8 @@ peer_session::peer_session(const peer_identity& peer, const session_limits& boun
   totals.address = peer.host + ":" + std::to_string(peer.port);
 }
 
-void peer_session::report_up(const connection& x) const {
-  caf::anon_send(sink_, up_atom::value, identity.index, x.handle_actor);
+void peer_session::report_up(const connection& connection) const {
+  caf::anon_send(sink_, up_atom::value, identity.index, connection.handle_actor);
 }
 void peer_session::report_down(const connection&) const {
   caf::anon_send(sink_, down_atom::value, identity.index);
@@ -47,8 +47,8 @@ bool peer_session::has_returned(std::uint64_t process) {
   return is_known;
 }
 
-static token_bucket limit_a_second(std::size_t x) {
-  const auto limit = static_cast<std::int64_t>(x);
+static token_bucket limit_a_second(std::size_t per_second) {
+  const auto limit = static_cast<std::int64_t>(per_second);
   return {limit, limit};
 }
 
@@ -62,14 +62,15 @@ operator_session::operator_session(const operator_identity& identity, const link
       frames_(limit_a_second(all.operator_frames_a_second)),
       bytes_(limit_a_second(all.operator_bytes_a_second)) {}
 
-void operator_session::report_up(const connection& x) const {
-  caf::anon_send(sink_, operator_up_atom::value, x.serial, key, x.address, x.handle_actor);
+void operator_session::report_up(const connection& connection) const {
+  caf::anon_send(sink_, operator_up_atom::value, connection.serial, key, connection.address,
+                 connection.handle_actor);
 }
-void operator_session::report_down(const connection& x) const {
-  caf::anon_send(sink_, operator_down_atom::value, x.serial);
+void operator_session::report_down(const connection& connection) const {
+  caf::anon_send(sink_, operator_down_atom::value, connection.serial);
 }
-void operator_session::deliver(const connection& x, shared_frame frame) const {
-  caf::anon_send(sink_, frame_atom::value, x.serial, std::move(frame));
+void operator_session::deliver(const connection& connection, shared_frame frame) const {
+  caf::anon_send(sink_, frame_atom::value, connection.serial, std::move(frame));
 }
 
 bool operator_session::within_rate(std::size_t frames, std::size_t bytes,

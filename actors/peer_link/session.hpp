@@ -31,10 +31,10 @@ public:
   virtual ~session() = default;
 
   // Messages to the actor that receives the frames.
-  virtual void report_up(const connection& x) const = 0;
-  virtual void report_down(const connection& x) const = 0;
+  virtual void report_up(const connection& connection) const = 0;
+  virtual void report_down(const connection& connection) const = 0;
   virtual void report_clock(std::int64_t /*ahead_ms*/) const {}
-  virtual void deliver(const connection& x, shared_frame frame) const = 0;
+  virtual void deliver(const connection& connection, shared_frame frame) const = 0;
 
   /// Counts what was received. False if it is too much, and the connection must end.
   virtual bool within_rate(std::size_t /*frames*/, std::size_t /*bytes*/,
@@ -55,10 +55,10 @@ class peer_session : public session {
 public:
   /// `sink` must outlive the session, and may change.
   peer_session(const peer_identity& peer, const session_limits& bounds, const caf::actor& sink);
-  void report_up(const connection& x) const override;
-  void report_down(const connection& x) const override;
+  void report_up(const connection& connection) const override;
+  void report_down(const connection& connection) const override;
   void report_clock(std::int64_t ahead_ms) const override;
-  void deliver(const connection& x, shared_frame frame) const override;
+  void deliver(const connection& connection, shared_frame frame) const override;
 
   /// Each attempt to connect tries all of `resolved`, first the one that has worked before.
   const std::string& next_address();
@@ -92,9 +92,9 @@ public:
   /// `sink`: as above.
   operator_session(const operator_identity& identity, const link_limits& all,
                    const caf::actor& sink);
-  void report_up(const connection& x) const override;
-  void report_down(const connection& x) const override;
-  void deliver(const connection& x, shared_frame frame) const override;
+  void report_up(const connection& connection) const override;
+  void report_down(const connection& connection) const override;
+  void deliver(const connection& connection, shared_frame frame) const override;
   bool within_rate(std::size_t frames, std::size_t bytes,
                    steady_clock::time_point now) override;
 

@@ -107,21 +107,23 @@ void clear_errors() {
   if (ERR_peek_error() != 0) ERR_clear_error();
 }
 
-bool configure(SSL_CTX* x) {
-  SSL_CTX_set_verify(x, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
-  SSL_CTX_set_cert_verify_callback(x, &verify_pinned_key, nullptr);
-  SSL_CTX_set_options(x, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
-  SSL_CTX_set_session_cache_mode(x, SSL_SESS_CACHE_OFF);
-  SSL_CTX_set_max_cert_list(x, 2048);
-  SSL_CTX_set_mode(x, SSL_MODE_RELEASE_BUFFERS); // idle connections need less memory
-  return SSL_CTX_set_min_proto_version(x, TLS1_3_VERSION) == 1
-         && SSL_CTX_set_max_proto_version(x, TLS1_3_VERSION) == 1
-         && SSL_CTX_set_ciphersuites(x, "TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256")
+bool configure(SSL_CTX* context) {
+  SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
+  SSL_CTX_set_cert_verify_callback(context, &verify_pinned_key, nullptr);
+  SSL_CTX_set_options(context,
+                      SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
+  SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+  SSL_CTX_set_max_cert_list(context, 2048);
+  SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS); // idle connections need less memory
+  return SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1
+         && SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) == 1
+         && SSL_CTX_set_ciphersuites(context,
+                                     "TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256")
                 == 1
-         && SSL_CTX_set1_groups_list(x, "X25519") == 1
-         && SSL_CTX_set1_sigalgs_list(x, "ed25519") == 1
-         && SSL_CTX_set1_client_sigalgs_list(x, "ed25519") == 1
-         && SSL_CTX_set_num_tickets(x, 0) == 1;
+         && SSL_CTX_set1_groups_list(context, "X25519") == 1
+         && SSL_CTX_set1_sigalgs_list(context, "ed25519") == 1
+         && SSL_CTX_set1_client_sigalgs_list(context, "ed25519") == 1
+         && SSL_CTX_set_num_tickets(context, 0) == 1;
 }
 
 } // namespace

@@ -32,17 +32,17 @@ void hub::send_probes() {
 /// Called with each hello of a peer. A new process alone means nothing, because the peer may
 /// have restarted. But after a restart, the former process never comes back. So if we see
 /// process A, then B, and then A again, both are running.
-void hub::look_for_twin(connection& x, peer_session& peer) {
+void hub::look_for_twin(connection& connection, peer_session& peer) {
   // A probe does not replace the link, so the process of the link is still there.
   const bool link_has_returned = peer.link != nullptr && peer.has_returned(peer.link->process);
-  if (!peer.has_returned(x.process) && !link_has_returned) return;
-  if (peer.link == nullptr || peer.link->process == x.process) return;
+  if (!peer.has_returned(connection.process) && !link_has_returned) return;
+  if (peer.link == nullptr || peer.link->process == connection.process) return;
   peer.peer_twin_until = twin_expiry();
   const auto line = fmt::format("{} runs twice: two processes use its key, at {} and at {}; "
                                 "its operator must stop one of them",
-                                peer.name(), peer.link->address, x.address);
+                                peer.name(), peer.link->address, connection.address);
   if (log_.allow(now_, "twin", peer.name(), line)) spdlog::error(line);
-  for (auto* each : {peer.link, &x}) {
+  for (auto* each : {peer.link, &connection}) {
     write_control(*each, frame_header(frame_kind::twin, 0));
     flush_output(*each);
   }

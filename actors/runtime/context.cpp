@@ -19,11 +19,12 @@
 
 namespace tallymesh::node {
 
-void status_registry::set(consensus::snapshot x) {
-  if (x.level_ms > level_ms_.load()) level_ms_ = *x.level_ms; // a new epoch begins without one
+void status_registry::set(consensus::snapshot snapshot) {
+  if (snapshot.level_ms > level_ms_.load())
+    level_ms_ = *snapshot.level_ms; // a new epoch begins without one
   const std::lock_guard guard(lock_);
-  if (x.head) head_ = x.head;
-  view_.consensus = std::move(x);
+  if (snapshot.head) head_ = snapshot.head;
+  view_.consensus = std::move(snapshot);
 }
 
 proofs::head_ptr status_registry::signed_head() const {
@@ -31,9 +32,9 @@ proofs::head_ptr status_registry::signed_head() const {
   return head_;
 }
 
-void status_registry::set(mempool::snapshot x) {
+void status_registry::set(mempool::snapshot snapshot) {
   const std::lock_guard guard(lock_);
-  view_.mempool = std::move(x);
+  view_.mempool = std::move(snapshot);
 }
 
 void status_registry::executed(block_height height, std::int64_t time_ms,
@@ -380,10 +381,10 @@ static result<contract_executor::machine> make_executor(const configs::genesis& 
   return contract_executor::machine::make(std::move(facts));
 }
 
-void keep_evidence(const context& context, const evidence& x) {
-  const auto signer = x.first.signer;
+void keep_evidence(const context& context, const evidence& proof) {
+  const auto signer = proof.first.signer;
   const auto facts = context.mesh();
-  context.evidence->keep(std::chrono::steady_clock::now(), context.name_of(signer), x,
+  context.evidence->keep(std::chrono::steady_clock::now(), context.name_of(signer), proof,
                          signer < facts->parties.size() ? facts->parties[signer].link_key
                                                         : public_key());
 }

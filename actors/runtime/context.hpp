@@ -41,8 +41,8 @@ namespace tallymesh::node {
 /// The status of the node: written by its actors, read by gateway and introspector. Any thread.
 class status_registry {
 public:
-  void set(consensus::snapshot x);
-  void set(mempool::snapshot x);
+  void set(consensus::snapshot snapshot);
+  void set(mempool::snapshot snapshot);
   void executed(block_height height, std::int64_t time_ms, std::span<const receipt> receipts);
   void peer(node_index index, bool up, std::int64_t now_ms);
   void voters(std::vector<node_index> all);           ///< only their clocks count
@@ -212,7 +212,7 @@ result<context_ptr> open_context(configs::node_config config);
 std::vector<configs::node_operator> member_operators(const context& context);
 
 /// Adds to the evidence log (S18). Any thread.
-void keep_evidence(const context& context, const evidence& x);
+void keep_evidence(const context& context, const evidence& proof);
 
 /// The current time, as machines take it.
 instant now();
@@ -223,11 +223,11 @@ std::int64_t processor_us();
 /// the disk or of stored data. Everything that clients or peers were told is already on disk.
 [[noreturn]] void end_process(const error& why, std::string_view where);
 
-/// Ends the process if `x` is an error.
+/// Ends the process if `checked` is an error.
 template <class T>
-T value_or_end(result<T> x, std::string_view where) {
-  if (!x) end_process(x.error(), where);
-  return std::move(*x);
+T value_or_end(result<T> checked, std::string_view where) {
+  if (!checked) end_process(checked.error(), where);
+  return std::move(*checked);
 }
 
 } // namespace tallymesh::node

@@ -61,32 +61,33 @@ static result<void> take_key(epoch_state& state, context& node) {
 }
 
 result<void> check_trusted(const context& node, const epoch_state& epoch,
-                           const sealed_block& x) {
-  if (departs_from(node.genesis().recoveries, x)) // S30.7
+                           const sealed_block& block) {
+  if (departs_from(node.genesis().recoveries, block)) // S30.7
     return make_error(
         errc::conflict,
         fmt::format("this node's block at height {} contradicts the recoveries in "
                     "{}; `tally node recover accept` with the last statements says why",
-                    x.content.height, node.config.genesis_file.string()));
-  if (!departs_from(epoch.trusted, x)) return {};
+                    block.content.height, node.config.genesis_file.string()));
+  if (!departs_from(epoch.trusted, block)) return {};
   return make_error(errc::conflict,
                     fmt::format("{} ends epoch {} differently than this node's chain at height "
                                 "{}; compare both with those of other nodes",
-                                node.config.epochs_file().string(), x.content.epoch,
-                                x.content.height));
+                                node.config.epochs_file().string(), block.content.epoch,
+                                block.content.height));
 }
 
 /// Reads the file of epochs, and compares the ledger with it.
-static result<void> load_trusted(epoch_state& x, const context& node,
+static result<void> load_trusted(epoch_state& state, const context& node,
                                  const std::vector<handover>& ended) {
-  TALLYMESH_TRY(x.trusted, configs::load_epochs(node.config.epochs_file(), node.genesis()));
-  x.newest = x.trusted.empty() ? node.genesis().first_voter_set() : x.trusted.back().next;
+  TALLYMESH_TRY(state.trusted, configs::load_epochs(node.config.epochs_file(), node.genesis()));
+  state.newest =
+      state.trusted.empty() ? node.genesis().first_voter_set() : state.trusted.back().next;
   for (const auto& each : ended)
-    TALLYMESH_CHECK(check_trusted(node, x, *each.proof.blocks.front()));
+    TALLYMESH_CHECK(check_trusted(node, state, *each.proof.blocks.front()));
   TALLYMESH_TRY(const auto head, node.ledger->head());
   if (head.height == 0) return {};
   TALLYMESH_TRY(const auto last, node.ledger->blocks.at(head.height));
-  return check_trusted(node, x, *last.block);
+  return check_trusted(node, state, *last.block);
 }
 
 result<void> enter_epoch(context& node) {
@@ -128,23 +129,23 @@ result<void> enter_epoch(context& node) {
 result<void> give_up_vote(context& node, const std::string& why) {
   const std::lock_guard guard(node.epochs.changing);
   TALLYMESH_CHECK(node.keys.destroy_all());
-  auto x = *node.epoch();
-  x.has_key = false;
-  x.keys.sign = nullptr;
-  node.epochs.set(std::move(x));
+  auto state = *node.epoch();
+  state.has_key = false;
+  state.keys.sign = nullptr;
+  node.epochs.set(std::move(state));
   node.registry.observes(why);
   return {};
 }
 
 std::vector<linked_node> linked_nodes(const context& node) {
   std::vector<linked_node> out;
-  const auto add = [&](node_index number, const auto& x, node_role role) {
+  const auto add = [&](node_index number, const auto& peer, node_role role) {
     const auto& founders = node.genesis().nodes;
     const auto address =
-        x.address.empty() && number < founders.size()
+        peer.address.empty() && number < founders.size()
             ? founders[number].address
-            : configs::endpoint::from_text(x.address).value_or(configs::endpoint());
-    if (number != node.self()) out.push_back({number, x.name, address, x.link_key, role});
+            : configs::endpoint::from_text(peer.address).value_or(configs::endpoint());
+    if (number != node.self()) out.push_back({number, peer.name, address, peer.link_key, role});
   };
   const auto epoch = node.epoch();
   const auto rules = node.in_force.look();
@@ -171,7 +172,7 @@ std::vector<linked_node> linked_nodes(const context& node) {
   return out;
 }
 
-bool may_receive(const contracts::mesh_facts::party& peer, const wire_message& x,
+bool may_receive(const contracts::mesh_facts::party& peer, const wire_message& message,
                  const epoch_state& now) {
   const auto last = peer.last_epoch;
   if (peer.role != node_role::retired || last >= now.members.epoch) return true;
@@ -183,7 +184,7 @@ bool may_receive(const contracts::mesh_facts::party& peer, const wire_message& x
           [&](const fetched_batches& y) { return std::ranges::all_of(y.batches, is_old); },
           [&](const fetched_execution& y) { return last > 0 && y.height <= now.ends.at(last); },
           [](const auto&) { return false; }},
-      x);
+      message);
 }
 
 } // namespace tallymesh::node

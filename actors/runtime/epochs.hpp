@@ -40,9 +40,9 @@ public:
     const std::lock_guard guard(lock_);
     return now_;
   }
-  void set(epoch_state x) {
+  void set(epoch_state state) {
     const std::lock_guard guard(lock_);
-    now_ = std::make_shared<const epoch_state>(std::move(x));
+    now_ = std::make_shared<const epoch_state>(std::move(state));
   }
   /// Held while the epoch or the vote keys change.
   std::mutex changing;
@@ -58,7 +58,7 @@ result<void> enter_epoch(context& node);
 /// S29: compares a final block with the file of epochs and the accepted plans. Errors:
 /// conflict.
 result<void> check_trusted(const context& node, const epoch_state& epoch,
-                           const sealed_block& x);
+                           const sealed_block& block);
 /// S16.4: this node never signs with its present vote keys again. Errors: storage.
 result<void> give_up_vote(context& node, const std::string& why);
 
@@ -72,8 +72,9 @@ struct linked_node {
 };
 /// S28: the peers of this node, ascending.
 std::vector<linked_node> linked_nodes(const context& node);
-/// S28: false if the peer has left the mesh, and `x` is about a later epoch than its last one.
-bool may_receive(const contracts::mesh_facts::party& peer, const wire_message& x,
+/// S28: false if the peer has left the mesh, and `message` is about a later epoch than its last
+/// one.
+bool may_receive(const contracts::mesh_facts::party& peer, const wire_message& message,
                  const epoch_state& now);
 
 } // namespace tallymesh::node

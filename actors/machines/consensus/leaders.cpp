@@ -155,8 +155,8 @@ bool machine::may_propose_early() const { // S6.6
 }
 
 bool machine::has_early_batches(const held_block& parent) const { // S6.5
-  const auto is_new = [&](const lane_tip& x) {
-    return x.lane < parent.full_cut.size() && x.seq > parent.full_cut[x.lane].seq;
+  const auto is_new = [&](const lane_tip& tip) {
+    return tip.lane < parent.full_cut.size() && tip.seq > parent.full_cut[tip.lane].seq;
   };
   return may_propose_early() && !ends_epoch(parent.block->content)
          && std::ranges::any_of(early_, is_new);

@@ -48,9 +48,9 @@ auto& certificate_of(Record& at, item_kind kind) {
 /// Whether a block may follow `before` in a fetched range. Usually it must be its child. But
 /// the last range of an epoch can end with the closing block and the flush block whose
 /// finalization proves it. Other flush blocks between these two are left out (S23).
-bool follows(const block& x, const sealed_block& before) {
-  if (x.is_flush()) return x.closes->first == before.id;
-  return x.parent == before.id && x.height == before.content.height + 1;
+bool follows(const block& content, const sealed_block& before) {
+  if (content.is_flush()) return content.closes->first == before.id;
+  return content.parent == before.id && content.height == before.content.height + 1;
 }
 
 /// S17.8: true if a quorum, including this node, reports no executed block above `height`.
@@ -232,22 +232,22 @@ void machine::on(const received& event) {
 /// S26.2: handles a message that does not count in this epoch. Views are numbered in each
 /// epoch, so those of a status have no meaning here. Heights continue, and we note the
 /// sender's, to know whom to ask for blocks.
-void machine::read_other_epoch(const received& x) {
-  const auto* theirs = std::get_if<status>(&x.message);
+void machine::read_other_epoch(const received& event) {
+  const auto* theirs = std::get_if<status>(&event.message);
   if (!theirs) return;
-  peers_[x.sender].last = {.finalized_height = theirs->finalized_height,
-                           .votes = theirs->votes};
-  set_subscription(x.sender, false);
+  peers_[event.sender].last = {.finalized_height = theirs->finalized_height,
+                               .votes = theirs->votes};
+  set_subscription(event.sender, false);
 }
 
-void machine::on(const peer_up& x) {
-  auto* peer = find_peer(x.peer);
+void machine::on(const peer_up& event) {
+  auto* peer = find_peer(event.peer);
   if (!peer) return;
   peer->up = true;
-  peer->is_observer = x.is_observer;
+  peer->is_observer = event.is_observer;
   peer->bad_signatures = 0;
   peer->heard_ms = now_.monotonic_ms;
-  greet(x.peer);
+  greet(event.peer);
 }
 
 /// S16.3: helps a peer to find out whether its disk was replaced by an older copy, which it
@@ -267,41 +267,41 @@ void machine::greet(node_index peer) {
   emit(send{peer, own_status()}); // S14.1
 }
 
-void machine::on(const peer_down& x) {
-  if (x.peer >= peers_.size()) return;
-  auto& peer = peers_[x.peer];
+void machine::on(const peer_down& event) {
+  if (event.peer >= peers_.size()) return;
+  auto& peer = peers_[event.peer];
   peer.up = false;
-  set_subscription(x.peer, false);
+  set_subscription(event.peer, false);
   // S13: a closed link counts as 4Δ of silence.
   peer.heard_ms = std::min(peer.heard_ms, now_.monotonic_ms - 4 * settings_.delta_ms);
 }
 
-void machine::on(const work_changed& x) {
+void machine::on(const work_changed& event) {
   std::fill(available_.begin(), available_.end(), lane_tip{});
-  for (const auto& tip : x.available)
+  for (const auto& tip : event.available)
     if (tip.lane < available_.size()) available_[tip.lane] = tip;
-  early_ = x.early;
+  early_ = event.early;
   note_available_cut();
   cut_asked_ = false;
 }
 
-void machine::on(const cut_built& x) {
+void machine::on(const cut_built& event) {
   const auto parent = best_parent();
   if (!cut_asked_) return;
-  if (parent.block != x.parent) {
+  if (parent.block != event.parent) {
     cut_asked_ = false; // there is a better parent now: ask again
     return;
   }
-  if (!x.cut.empty() && !sealed_) propose(parent, x.cut);
+  if (!event.cut.empty() && !sealed_) propose(parent, event.cut);
   // If the cut is empty, cut_asked_ stays set until the mempool reports new work.
 }
 
-void machine::on(const batches_ready& x) {
-  if (auto* held = find_block(x.block)) held->batches = batches_state::ready;
+void machine::on(const batches_ready& event) {
+  if (auto* held = find_block(event.block)) held->batches = batches_state::ready;
 }
 
-void machine::on(const batches_invalid& x) {
-  auto* stored_block = find_block(x.block);
+void machine::on(const batches_invalid& event) {
+  auto* stored_block = find_block(event.block);
   if (!stored_block || stored_block->batches == batches_state::ready) return;
   if (stored_block->batches == batches_state::asked_certified) // S10.6
     return halt(
@@ -310,9 +310,9 @@ void machine::on(const batches_invalid& x) {
   stored_block->batches = batches_state::invalid;
 }
 
-void machine::on(const evidence_found& x) {
+void machine::on(const evidence_found& event) {
   // S25.4: the mempool may have found it in the last epoch.
-  if (settings_.keys.check(x.proof.first)) keep_for_the_chain(x.proof);
+  if (settings_.keys.check(event.proof.first)) keep_for_the_chain(event.proof);
 }
 
 void machine::on(const executed& event) {
@@ -424,53 +424,59 @@ void machine::read(node_index sender, const vote& ballot) {
   add_vote(ballot);
 }
 
-void machine::read(node_index sender, const certificate& x) {
+void machine::read(node_index sender, const certificate& certificate) {
   // S4.3
-  if (x.view <= finalized_view_ || (x.kind != item_kind::finalize && !in_window(x.view)))
+  if (certificate.view <= finalized_view_
+      || (certificate.kind != item_kind::finalize && !in_window(certificate.view)))
     return;
-  if (const auto* at = find_view(x.view)) // known already: do not verify it again
-    if (const auto& held = certificate_of(*at, x.kind); held && held->block == x.block) return;
-  if (note_signature(sender, verify(x, settings_.nodes, settings_.keys).has_value())) // S4.2
-    add_certificate(x, true);
+  if (const auto* at = find_view(certificate.view)) // known already: do not verify it again
+    if (const auto& held = certificate_of(*at, certificate.kind);
+        held && held->block == certificate.block)
+      return;
+  if (note_signature(sender,
+                     verify(certificate, settings_.nodes, settings_.keys).has_value())) // S4.2
+    add_certificate(certificate, true);
 }
 
-void machine::read(node_index sender, const status& x) {
-  if (x.unheard.size() > settings_.nodes.size) return; // S3.1
+void machine::read(node_index sender, const status& theirs) {
+  if (theirs.unheard.size() > settings_.nodes.size) return; // S3.1
   auto& peer = peers_[sender];
   // S16.3: a peer greets us only with our votes above its own finalized view. If that view is
   // above ours, we may have lost votes between the two, so its greeting does not count yet.
-  if (x.finalized_view <= finalized_view_ && !std::exchange(peer.greeted, true))
+  if (theirs.finalized_view <= finalized_view_ && !std::exchange(peer.greeted, true))
     greeted_ = settings_.nodes.has_quorum(
         [&](node_index i) { return i == self() || peers_[i].greeted; });
-  peer.last = x;
-  set_subscription(sender, x.source == self());
+  peer.last = theirs;
+  set_subscription(sender, theirs.source == self());
   if (subscription_) check_source();
-  push_to(sender, x);
+  push_to(sender, theirs);
   if (!own_attestation_) return attest_again(); // it may not have been allowed to sign before
   const auto attested = own_attestation_->position;
-  if (x.head_height < attested && attested <= x.finalized_height && !silent()) // S37.5
+  if (theirs.head_height < attested && attested <= theirs.finalized_height
+      && !silent()) // S37.5
     emit(send{sender, attestation{*own_attestation_}});
 }
 
-void machine::read(node_index sender, const fetch_block& x) {
-  if (const auto* held = find_block(x.block); held && held->block->content.height > 0)
+void machine::read(node_index sender, const fetch_block& request) {
+  if (const auto* held = find_block(request.block); held && held->block->content.height > 0)
     emit(send{sender, fetched_block{held->block}});
 }
 
-void machine::read(node_index sender, const fetched_block& x) {
+void machine::read(node_index sender, const fetched_block& message) {
   // The digest does not cover leader and signature, so they are checked here.
-  if (wanted_.contains(x.block->id) && x.block->content.epoch == settings_.nodes.epoch
-      && note_signature(sender, is_by_its_leader(*x.block)))
-    hold(x.block);
+  if (wanted_.contains(message.block->id)
+      && message.block->content.epoch == settings_.nodes.epoch
+      && note_signature(sender, is_by_its_leader(*message.block)))
+    hold(message.block);
 }
 
-void machine::read(node_index sender, const fetch_range& x) {
+void machine::read(node_index sender, const fetch_range& request) {
   auto& peer = peers_[sender];
-  if (x.from == 0 || x.from > executed_.block->content.height) return;
+  if (request.from == 0 || request.from > executed_.block->content.height) return;
   if (peer.range_served_ms + range_serving_ms > now_.monotonic_ms && peer.range_served_ms != 0)
     return; // limits the load that one peer can cause
   peer.range_served_ms = now_.monotonic_ms;
-  emit(serve_range{sender, x.from});
+  emit(serve_range{sender, request.from});
 }
 
 /// A range is the answer to `catch_up`, or what the source of an observer passes on unasked
@@ -511,19 +517,20 @@ void machine::read(node_index sender, const fetched_range& message) {
   if (sender == range_peer_) range_asked_ms_.reset();
 }
 
-void machine::read(node_index sender, const attestation& x) {
-  if (x.item.kind != item_kind::attestation || !settings_.nodes.votes(x.item.signer)
-      || x.item.signer == self())
+void machine::read(node_index sender, const attestation& message) {
+  if (message.item.kind != item_kind::attestation || !settings_.nodes.votes(message.item.signer)
+      || message.item.signer == self())
     return;
-  auto& peer = peers_[x.item.signer];
-  const auto known = peer.early.find(x.item.position);
+  auto& peer = peers_[message.item.signer];
+  const auto known = peer.early.find(message.item.position);
   // The link proves who has sent it, so the signer's own one is verified only if it is needed.
-  if (x.item.position <= peer.attested || known != peer.early.end()
-      || (sender != x.item.signer && !note_signature(sender, settings_.keys.check(x.item))))
+  if (message.item.position <= peer.attested || known != peer.early.end()
+      || (sender != message.item.signer
+          && !note_signature(sender, settings_.keys.check(message.item))))
     return;
-  if (x.item.position <= executed_.block->content.height)
-    return compare_attestation(x.item.signer, x.item);
-  peer.early.emplace(x.item.position, x.item);
+  if (message.item.position <= executed_.block->content.height)
+    return compare_attestation(message.item.signer, message.item);
+  peer.early.emplace(message.item.position, message.item);
   if (peer.early.size() > early_attestations) peer.early.erase(peer.early.begin());
 }
 
@@ -563,15 +570,15 @@ bool machine::is_by_its_leader(const sealed_block& block) const {
 // --- votes and certificates
 
 /// S4.1: keeps the first vote of each kind. S18: reports the signer's first contradiction.
-void machine::note_vote(view_record& at, const vote& x) {
-  if (const auto late = at.late.find(x.signer);
-      late != at.late.end() && contradicts(late->second, x))
-    verify_late_vote(at, x.signer);          // S4.4
-  votes_of(at, x.kind).emplace(x.signer, x); // S4.1: does not replace
+void machine::note_vote(view_record& at, const vote& ballot) {
+  if (const auto late = at.late.find(ballot.signer);
+      late != at.late.end() && contradicts(late->second, ballot))
+    verify_late_vote(at, ballot.signer);                    // S4.4
+  votes_of(at, ballot.kind).emplace(ballot.signer, ballot); // S4.1: does not replace
   for (const auto kind : {item_kind::notarize, item_kind::nullify, item_kind::finalize}) {
-    const auto other = votes_of(at, kind).find(x.signer);
-    if (other == votes_of(at, kind).end() || !contradicts(other->second, x)) continue;
-    if (at.reported.insert(x.signer).second) observe({other->second, x});
+    const auto other = votes_of(at, kind).find(ballot.signer);
+    if (other == votes_of(at, kind).end() || !contradicts(other->second, ballot)) continue;
+    if (at.reported.insert(ballot.signer).second) observe({other->second, ballot});
     return;
   }
 }
@@ -595,8 +602,8 @@ void machine::verify_late_vote(view_record& at, node_index signer) {
 
 // --- evidence (S18)
 
-machine::offence machine::offence_of(const evidence& x) {
-  return {x.first.signer, x.first.kind == item_kind::batch, x.first.position};
+machine::offence machine::offence_of(const evidence& proof) {
+  return {proof.first.signer, proof.first.kind == item_kind::batch, proof.first.position};
 }
 
 /// S18.3: warns the operator, and keeps the evidence for this node's next block.
@@ -613,10 +620,11 @@ void machine::keep_for_the_chain(const evidence& evidence) {
                         + std::string(to_string(evidence.first.kind)) + " and "
                         + std::string(to_string(evidence.second.kind)) + " at "
                         + std::to_string(key.position));
-  const auto of_it = std::count_if(untold_.begin(), untold_.end(), [&](const auto& each) {
-    return each.first.signer == key.signer;
-  });
-  if (of_it < max_untold_of_one && !reported_.contains(key)) untold_.emplace(key, evidence);
+  const auto count_of_signer =
+      std::count_if(untold_.begin(), untold_.end(),
+                    [&](const auto& each) { return each.first.signer == key.signer; });
+  if (count_of_signer < max_untold_of_one && !reported_.contains(key))
+    untold_.emplace(key, evidence);
 }
 
 /// S18.3: the evidence for the next block, without what its ancestors contain. Evidence is no
@@ -651,23 +659,24 @@ void machine::settle_evidence(const block& final_one) {
 /// Whether this node could still find this offence by itself. Only then must `reported_`
 /// remember that the chain has it already. This bounds `reported_`, whatever evidence faulty
 /// leaders put into their blocks.
-bool machine::may_be_observed(const offence& x) const {
-  if (!settings_.nodes.votes(x.signer)) return false;
-  if (!x.of_lane)
-    return x.position > executed_.block->content.view
-           && x.position <= std::max(frontier_, finalized_view_) + 8u * settings_.nodes.size;
-  const auto final_seq = executed_.full_cut[x.signer].seq; // the mempool may be behind or ahead
-  return std::max(x.position, final_seq) - std::min(x.position, final_seq) <= told_window;
+bool machine::may_be_observed(const offence& key) const {
+  if (!settings_.nodes.votes(key.signer)) return false;
+  if (!key.of_lane)
+    return key.position > executed_.block->content.view
+           && key.position <= std::max(frontier_, finalized_view_) + 8u * settings_.nodes.size;
+  const auto final_seq =
+      executed_.full_cut[key.signer].seq; // the mempool may be behind or ahead
+  return std::max(key.position, final_seq) - std::min(key.position, final_seq) <= told_window;
 }
 
 // --- certificates
 
-void machine::add_vote(const vote& x) {
-  auto& at = view_at(x.position);
-  note_vote(at, x);
-  certificate certificate{x.kind, x.position, x.subject, {}};
-  for (const auto& [signer, each] : votes_of(at, x.kind))
-    if (each.subject == x.subject) certificate.votes.emplace_back(signer, each.signed_by);
+void machine::add_vote(const vote& ballot) {
+  auto& at = view_at(ballot.position);
+  note_vote(at, ballot);
+  certificate certificate{ballot.kind, ballot.position, ballot.subject, {}};
+  for (const auto& [signer, each] : votes_of(at, ballot.kind))
+    if (each.subject == ballot.subject) certificate.votes.emplace_back(signer, each.signed_by);
   if (certificate.votes.size() >= settings_.nodes.quorum()) add_certificate(certificate, true);
 }
 
@@ -920,14 +929,16 @@ std::optional<closing> machine::closing_after(const sealed_block& parent) const 
 /// faulty leader could appoint the next voters. But the leader may have executed a sealing that
 /// this node has not reached yet. So an unexpected closing block is invalid only when this node
 /// has executed the height that the block claims.
-machine::validity machine::judge_closing(const block& x, const sealed_block& parent) const {
-  if (!x.closes) return ends_epoch(parent.content) ? validity::never : validity::valid; // S23.1
-  if (!x.cut.empty()) return validity::never;                                           // S22.1
+machine::validity machine::judge_closing(const block& content,
+                                         const sealed_block& parent) const {
+  if (!content.closes)
+    return ends_epoch(parent.content) ? validity::never : validity::valid; // S23.1
+  if (!content.cut.empty()) return validity::never;                        // S22.1
   const auto expected = closing_after(parent);
   if (!expected) // S22.2
-    return x.executed.height > executed_.block->content.height ? validity::wait
-                                                               : validity::never;
-  return x.closes == expected ? validity::valid : validity::never; // S22.2, S23.1
+    return content.executed.height > executed_.block->content.height ? validity::wait
+                                                                     : validity::never;
+  return content.closes == expected ? validity::valid : validity::never; // S22.2, S23.1
 }
 
 /// S7.4: the parent is the highest finalized block, or notarized in a later view.
@@ -1480,18 +1491,18 @@ void machine::push_to(node_index index, const status& theirs) {
 
 /// S6.3: the parent's certificate, and up to 64 nullifications of the views between.
 proposal machine::with_justification(const block_ptr& block) const {
-  proposal x{block, {}};
+  proposal justified{block, {}};
   const auto& content = block->content;
   const auto* parent = find_view(content.parent_view);
   if (parent && parent->notarization)
-    x.justification.push_back(*parent->notarization);
+    justified.justification.push_back(*parent->notarization);
   else if (last_finalization_ && last_finalization_->view == content.parent_view)
-    x.justification.push_back(*last_finalization_);
+    justified.justification.push_back(*last_finalization_);
   for (auto at = views_.upper_bound(content.parent_view);
        at != views_.end() && at->first < content.view; ++at)
-    if (at->second.nullification && x.justification.size() <= max_inline_nullifications)
-      x.justification.push_back(*at->second.nullification);
-  return x;
+    if (at->second.nullification && justified.justification.size() <= max_inline_nullifications)
+      justified.justification.push_back(*at->second.nullification);
+  return justified;
 }
 
 /// Whether blocks can be requested from it. It may be a voter of a later epoch only (S26.3).

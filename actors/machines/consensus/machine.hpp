@@ -359,9 +359,9 @@ private:
   bool try_deliver();
   void cast(item_kind kind, view_number view, const digest& block, const held_block* keep);
   void count_own_votes();
-  void add_vote(const vote& x);
+  void add_vote(const vote& ballot);
   bool add_certificate(const certificate& certificate, bool verified);
-  void note_vote(view_record& at, const vote& x);
+  void note_vote(view_record& at, const vote& ballot);
   bool is_late(const view_record& at, const vote& ballot) const;
   void verify_late_vote(view_record& at, node_index signer);
   void check_consistent(view_number view, const view_record& at);
@@ -374,11 +374,13 @@ private:
   // epochs
   peer_record* find_peer(node_index index);
   void greet(node_index peer);
-  void read_other_epoch(const received& x);
+  void read_other_epoch(const received& event);
   std::optional<closing> closing_after(const sealed_block& parent) const;
   validity judge_closing(const block& content, const sealed_block& parent) const;
   /// False for the block from which this epoch started.
-  bool ends_epoch(const block& x) const { return x.closes && x.epoch == settings_.nodes.epoch; }
+  bool ends_epoch(const block& content) const {
+    return content.closes && content.epoch == settings_.nodes.epoch;
+  }
   bool must_resume(const parent_choice& choice) const;
   void plan_resume();
   bool must_close(const parent_choice& parent) const;
@@ -392,8 +394,8 @@ private:
   void keep_for_the_chain(const evidence& evidence);
   std::vector<evidence> untold_evidence(const held_block& parent) const;
   void settle_evidence(const block& final_one);
-  bool may_be_observed(const offence& x) const;
-  static offence offence_of(const evidence& x);
+  bool may_be_observed(const offence& key) const;
+  static offence offence_of(const evidence& proof);
 
   // reads (reads.cpp)
   view_number read_view() const;

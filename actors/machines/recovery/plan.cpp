@@ -56,10 +56,10 @@ public:
                                              + " needs the statements of at least "
                                              + std::to_string(nodes_.faulty() + 1) + " of its "
                                              + std::to_string(nodes_.size) + " voters");
-    for (const auto& [number, given] : participants_)
-      if (given->epoch == nodes_.epoch) TALLYMESH_CHECK(add_content(*given));
-    for (const auto& [number, given] : participants_)
-      if (given->epoch == nodes_.epoch) explore(*given);
+    for (const auto& [number, participant] : participants_)
+      if (participant->epoch == nodes_.epoch) TALLYMESH_CHECK(add_content(*participant));
+    for (const auto& [number, participant] : participants_)
+      if (participant->epoch == nodes_.epoch) explore(*participant);
     if (!best_.source)
       return make_error(errc::malformed, "no statement has a ledger of the last epoch");
     return conclude();
@@ -194,16 +194,18 @@ private:
   /// certified block: in a backup, the finalization of these blocks may have been only in the
   /// lost vote log. But a faulty participant could make up such blocks, too. So they count only
   /// if too few participants are intact, when final blocks could be lost without them.
-  const block_ptr& base_of(const candidate& x) const {
-    return x.pending.empty() && !has_enough_intact() ? head_of(*x.source) : x.block;
+  const block_ptr& base_of(const candidate& choice) const {
+    return choice.pending.empty() && !has_enough_intact() ? head_of(*choice.source)
+                                                          : choice.block;
   }
 
   /// S30.3: the highest view wins, then the longest ledger that does not go beyond the base.
   void consider(candidate next) {
     if (next.block != epoch_.start && !certified_.contains(next.block->id)) return;
-    const auto rank = [&](const candidate& x) {
-      return std::tuple(x.block->content.view, x.source->height <= base_of(x)->content.height,
-                        x.source->height);
+    const auto rank = [&](const candidate& choice) {
+      return std::tuple(choice.block->content.view,
+                        choice.source->height <= base_of(choice)->content.height,
+                        choice.source->height);
     };
     if (!best_.source || rank(next) > rank(best_)) best_ = std::move(next);
   }
@@ -244,8 +246,8 @@ private:
     auto next = epoch_.members;
     ++next.epoch;
     next.voters.clear();
-    for (const auto& [number, given] : participants_) {
-      auto& voter = next.voters.emplace_back(given->author);
+    for (const auto& [number, participant] : participants_) {
+      auto& voter = next.voters.emplace_back(participant->author);
       if (voter.address.empty()) voter.address = epoch_.members.find(number)->address;
     }
     return next;
@@ -259,8 +261,8 @@ private:
   /// this is not needed, because they have stored the arguments of what they have not executed.
   std::optional<block_height> shared_height() const {
     std::vector<block_height> heights;
-    for (const auto& [number, given] : participants_)
-      heights.push_back(given->height);
+    for (const auto& [number, participant] : participants_)
+      heights.push_back(participant->height);
     std::ranges::sort(heights, std::greater());
     const auto shared = heights[(heights.size() - 1) / 3];
     if (has_enough_intact() || shared >= best_.source->height) return std::nullopt;

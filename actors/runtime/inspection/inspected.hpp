@@ -47,8 +47,9 @@ protected:
 };
 
 /// Null for actors that are not `inspected`.
-inline std::shared_ptr<meter> meter_of(const caf::actor& x) {
-  const auto* found = dynamic_cast<const metered*>(caf::actor_cast<caf::abstract_actor*>(x));
+inline std::shared_ptr<meter> meter_of(const caf::actor& actor) {
+  const auto* found =
+      dynamic_cast<const metered*>(caf::actor_cast<caf::abstract_actor*>(actor));
   return found == nullptr ? nullptr : found->counts();
 }
 
@@ -115,9 +116,9 @@ waiting_kinds describe_mailbox(Actor& self) {
   constexpr std::size_t max_elements = 10'000;
   std::map<meter::kind_key, introspection::waiting_kind> kinds;
   std::size_t seen = 0;
-  const auto see = [&](const caf::mailbox_element& x) {
+  const auto see = [&](const caf::mailbox_element& element) {
     if (++seen > max_elements) return;
-    const message_kind kind(x.content());
+    const message_kind kind(element.content());
     auto& [name, count] = kinds[kind.key()];
     if (count++ == 0) name = kind.name();
   };
@@ -182,8 +183,8 @@ private:
     meter_->set_paused(false);
     return true;
   }
-  static passage passage_of(const caf::mailbox_element& x) {
-    return x.mid.is_urgent_message() ? passage::urgent : passage::normal;
+  static passage passage_of(const caf::mailbox_element& element) {
+    return element.mid.is_urgent_message() ? passage::urgent : passage::normal;
   }
 };
 
@@ -194,11 +195,11 @@ class inspected_actor : public inspected<caf::stateful_actor<State>> {
 public:
   using super::super;
 
-  caf::invoke_message_result consume(caf::mailbox_element& x) override {
-    if (awaited_ && first_atom(x.content()) == awaited_) awaited_.reset();
-    if ((paused_ || awaited_) && !is_for_introspection(x.content()))
+  caf::invoke_message_result consume(caf::mailbox_element& element) override {
+    if (awaited_ && first_atom(element.content()) == awaited_) awaited_.reset();
+    if ((paused_ || awaited_) && !is_for_introspection(element.content()))
       return caf::invoke_message_result::skipped;
-    return super::consume(x);
+    return super::consume(element);
   }
   using super::consume;
 
@@ -233,19 +234,19 @@ protected:
   }
 
 private:
-  void set_paused(bool x) {
-    paused_ = x;
-    this->meter_->set_paused(x);
+  void set_paused(bool is_paused_now) {
+    paused_ = is_paused_now;
+    this->meter_->set_paused(is_paused_now);
   }
-  static std::optional<caf::atom_value> first_atom(const caf::type_erased_tuple& x) {
-    if (x.empty() || x.type(0).first != caf::type_nr<caf::atom_value>::value)
+  static std::optional<caf::atom_value> first_atom(const caf::type_erased_tuple& message) {
+    if (message.empty() || message.type(0).first != caf::type_nr<caf::atom_value>::value)
       return std::nullopt;
-    return x.get_as<caf::atom_value>(0);
+    return message.get_as<caf::atom_value>(0);
   }
   /// True for exit messages, too: a paused actor must still end.
-  static bool is_for_introspection(const caf::type_erased_tuple& x) {
-    if (x.match_elements<caf::exit_msg>()) return true;
-    const auto atom = first_atom(x);
+  static bool is_for_introspection(const caf::type_erased_tuple& message) {
+    if (message.match_elements<caf::exit_msg>()) return true;
+    const auto atom = first_atom(message);
     return atom == inspect_atom::value || atom == mailbox_atom::value
            || atom == pause_atom::value || atom == resume_atom::value;
   }

@@ -18,9 +18,9 @@ std::shared_ptr<log_tap> the_log_tap() {
   return tap;
 }
 
-void install_log_tap(std::shared_ptr<log_tap> x) {
+void install_log_tap(std::shared_ptr<log_tap> new_tap) {
   const std::lock_guard guard(tap_lock);
-  tap = std::move(x);
+  tap = std::move(new_tap);
 }
 
 void log_tap::log(const spdlog::details::log_msg& message) {

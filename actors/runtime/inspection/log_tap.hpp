@@ -26,8 +26,8 @@ public:
   void log(const spdlog::details::log_msg& message) override;
   void flush() override { inner_->flush(); }
   void set_pattern(const std::string& pattern) override { inner_->set_pattern(pattern); }
-  void set_formatter(std::unique_ptr<spdlog::formatter> x) override {
-    inner_->set_formatter(std::move(x));
+  void set_formatter(std::unique_ptr<spdlog::formatter> formatter) override {
+    inner_->set_formatter(std::move(formatter));
   }
 
   void set_general(int level) { general_ = level; }
@@ -44,7 +44,7 @@ private:
 
 /// Null before `install_log_tap`, and in tests.
 std::shared_ptr<log_tap> the_log_tap();
-void install_log_tap(std::shared_ptr<log_tap> x);
+void install_log_tap(std::shared_ptr<log_tap> new_tap);
 
 /// Sets the level of all actors that have none of their own.
 void set_log_level(int level);

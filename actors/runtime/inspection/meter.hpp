@@ -67,11 +67,11 @@ public:
   void handled() {
     handled_.store(handled_.load(std::memory_order_relaxed) + 1, std::memory_order_relaxed);
   }
-  void read_into(meter_reading& x, std::int64_t now_ns) const {
+  void read_into(meter_reading& reading, std::int64_t now_ns) const {
     const auto handled = handled_.load(std::memory_order_acquire);
     const auto arrived = arrived_.load(std::memory_order_acquire);
-    x.handled += handled;
-    x.arrived += arrived;
+    reading.handled += handled;
+    reading.arrived += arrived;
     if (arrived <= handled) return;
     // In a long queue, the oldest stamps are overwritten.
     const bool too_long = arrived - handled > stamps_.size();
@@ -80,8 +80,8 @@ public:
     // The stamp belongs to another message: this one is just arriving, or was just handled.
     if (stamp >> time_bits != (first & number_mask)) return;
     const auto at_ns = static_cast<std::int64_t>((stamp & time_mask) << time_shift);
-    x.oldest_at_least = x.oldest_at_least || too_long;
-    x.oldest_ns = std::max({x.oldest_ns, now_ns - at_ns, std::int64_t{1}});
+    reading.oldest_at_least = reading.oldest_at_least || too_long;
+    reading.oldest_ns = std::max({reading.oldest_ns, now_ns - at_ns, std::int64_t{1}});
   }
 
 private:
@@ -131,7 +131,7 @@ public:
   void skipped() { since_ns_.store(0, std::memory_order_relaxed); }
   /// A long handler has finished a part of its work, so the actor does not hang.
   void step() { bump(steps_, std::uint64_t{1}); }
-  void set_paused(bool x) { paused_.store(x, std::memory_order_relaxed); }
+  void set_paused(bool is_paused) { paused_.store(is_paused, std::memory_order_relaxed); }
 
   meter_reading read() const {
     meter_reading meter_reading;
@@ -172,8 +172,8 @@ private:
 
   /// Only one thread writes, so no atomic read-modify-write is needed.
   template <class T>
-  static void bump(std::atomic<T>& x, T amount) {
-    x.store(x.load(std::memory_order_relaxed) + amount, std::memory_order_relaxed);
+  static void bump(std::atomic<T>& counter, T amount) {
+    counter.store(counter.load(std::memory_order_relaxed) + amount, std::memory_order_relaxed);
   }
   template <class Name>
   std::size_t find(kind_key key, Name name) {
@@ -193,13 +193,13 @@ private:
     return kinds_.size() - 1;
   }
   static kind_reading read(const kind& counters) {
-    kind_reading x{counters.name,
-                   counters.count.load(std::memory_order_relaxed),
-                   counters.busy_ns.load(std::memory_order_relaxed),
-                   {}};
+    kind_reading reading{counters.name,
+                         counters.count.load(std::memory_order_relaxed),
+                         counters.busy_ns.load(std::memory_order_relaxed),
+                         {}};
     for (std::size_t i = 0; i < latency_buckets; ++i)
-      x.buckets[i] = counters.buckets[i].load(std::memory_order_relaxed);
-    return x;
+      reading.buckets[i] = counters.buckets[i].load(std::memory_order_relaxed);
+    return reading;
   }
 
   std::array<arrivals, 2> waiting_; ///< normal, urgent

@@ -36,7 +36,7 @@ public:
     return actor_.load(std::memory_order_relaxed) == actor && actor != 0 && !full();
   }
   bool runs() const { return actor_.load(std::memory_order_relaxed) != 0; }
-  void note(traced_message x);
+  void note(traced_message message);
 
 private:
   std::atomic<std::uint64_t> actor_ = 0;
@@ -63,11 +63,11 @@ inline std::vector<traced_message> trace::take() {
   return std::exchange(messages_, {});
 }
 
-inline void trace::note(traced_message x) {
+inline void trace::note(traced_message message) {
   const std::lock_guard guard(lock_);
   if (left_ == 0) return;
   --left_;
-  messages_.push_back(std::move(x));
+  messages_.push_back(std::move(message));
 }
 
 } // namespace tallymesh::introspector

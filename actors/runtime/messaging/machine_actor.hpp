@@ -46,9 +46,9 @@ struct machine_state {
 };
 
 template <class Self, class Event>
-void apply(Self* self, Event x) {
+void apply(Self* self, Event event) {
   auto& state = self->state;
-  auto effects = state.machine->handle({now(), std::move(x)});
+  auto effects = state.machine->handle({now(), std::move(event)});
   std::move(effects.begin(), effects.end(), std::back_inserter(state.effects));
   if (state.flush_due) return;
   if (!state.needs_commit()) return state.flush();
@@ -78,8 +78,8 @@ auto common_effects(Self* self) {
       [self](machines::send& x) { self->state.peers.send(self, x.to, std::move(x.message)); },
       [self](machines::broadcast& x) { self->state.peers.broadcast(self, x.message); },
       [self](machines::multicast& x) { self->state.peers.multicast(self, x.to, x.message); },
-      [self](machines::set_alarm& x) {
-        self->state.alarm.set(self, x.at_monotonic_ms, now().monotonic_ms);
+      [self](machines::set_alarm& effect) {
+        self->state.alarm.set(self, effect.at_monotonic_ms, now().monotonic_ms);
       },
   };
 }

@@ -13,11 +13,11 @@ struct switchboard_state {
   wiring_ptr wired = std::make_shared<const wiring>();
   std::map<node_index, std::map<peer_actor, caf::actor>> peers; ///< their remote actors
 };
-value_map describe(const switchboard_state& x) {
+value_map describe(const switchboard_state& state) {
   value_map out;
   value_list up;
-  for (const auto& [peer, handles] : x.peers)
-    up.emplace_back(x.context->name_of(peer));
+  for (const auto& [peer, handles] : state.peers)
+    up.emplace_back(state.context->name_of(peer));
   put(out, "peers_up", std::move(up));
   return out;
 }

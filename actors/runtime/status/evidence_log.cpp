@@ -9,20 +9,20 @@ namespace tallymesh::node {
 evidence_log::evidence_log(std::filesystem::path file, writer write)
     : file_(std::move(file)), log_(std::chrono::minutes{1}, std::move(write)) {}
 
-void evidence_log::keep(time_point now, const std::string& culprit, const evidence& x,
+void evidence_log::keep(time_point now, const std::string& culprit, const evidence& proof,
                         const public_key& link_key) {
-  const std::string first(to_string(x.first.kind)), second(to_string(x.second.kind));
+  const std::string first(to_string(proof.first.kind)), second(to_string(proof.second.kind));
   {
     const std::lock_guard guard(log_lock_);
     culprits_[culprit] = link_key;
     log_.note(now, first, culprit,
               "evidence: node " + culprit + " signed contradicting items (" + first + ", "
-                  + second + ") at " + std::to_string(x.first.position));
+                  + second + ") at " + std::to_string(proof.first.position));
   }
   const std::lock_guard guard(file_lock_);
   std::error_code absent;
   if (std::filesystem::file_size(file_, absent) > max_bytes && !absent) return;
-  std::ofstream(file_, std::ios::app) << culprit << ' ' << to_hex(encode(x)) << '\n';
+  std::ofstream(file_, std::ios::app) << culprit << ' ' << to_hex(encode(proof)) << '\n';
 }
 
 void evidence_log::flush(time_point now) {

@@ -23,7 +23,7 @@ public:
   evidence_log(std::filesystem::path file, writer write);
 
   /// `link_key`: the one that the culprit has now; zero if it is unknown.
-  void keep(time_point now, const std::string& culprit, const evidence& x,
+  void keep(time_point now, const std::string& culprit, const evidence& proof,
             const public_key& link_key = {});
   /// See limited_log. Call it regularly.
   void flush(time_point now);

@@ -55,8 +55,8 @@ struct node_status {
   std::vector<named_counter> counters;
 };
 
-constexpr std::string_view to_string(node_status::phase x) {
-  switch (x) {
+constexpr std::string_view to_string(node_status::phase state) {
+  switch (state) {
   case node_status::phase::running:
     return "running";
   case node_status::phase::catching_up:

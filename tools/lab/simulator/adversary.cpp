@@ -14,16 +14,16 @@ adversary::adversary(surroundings home, random_source chance)
 }
 
 void adversary::enlist(node_index node, std::uint32_t strategies, credentials keys) {
-  auto& x = members_[node];
-  x.strategies = strategies;
-  x.keys = std::move(keys);
-  reshuffle(x);
+  auto& attacker = members_[node];
+  attacker.strategies = strategies;
+  attacker.keys = std::move(keys);
+  reshuffle(attacker);
 }
 
 void adversary::take_up(node_index node, std::uint32_t strategies) {
-  auto& x = members_.at(node);
-  x.strategies |= strategies;
-  reshuffle(x);
+  auto& attacker = members_.at(node);
+  attacker.strategies |= strategies;
+  reshuffle(attacker);
 }
 
 bool adversary::is_twin(node_index node) const {
@@ -84,18 +84,20 @@ void adversary::tick() {
 
 void adversary::outgoing(node_index self, bool side_a, node_index to,
                          const packet_ptr& packet) {
-  auto& x = members_.at(self);
-  if (does(x, strategy::twins) && x.sides[to] != side_a) return;
+  auto& attacker = members_.at(self);
+  if (does(attacker, strategy::twins) && attacker.sides[to] != side_a) return;
   if (!active_) return;
   learn(packet->content);
   const auto withheld = [&] { home_.count(fault::withheld_message); };
-  if (does(x, strategy::mute)) return withheld();
-  if (does(x, strategy::selective) && chance_.chance(x.victims.contains(to) ? 700 : 50))
+  if (does(attacker, strategy::mute)) return withheld();
+  if (does(attacker, strategy::selective)
+      && chance_.chance(attacker.victims.contains(to) ? 700 : 50))
     return withheld();
-  if (does(x, strategy::twins)) home_.count(fault::twin);
-  const auto sent =
-      does(x, strategy::observers) && !home_.nodes.votes(to) ? mislead(x, to, packet) : packet;
-  if (const auto bent = sent ? bend(self, x, to, sent) : nullptr)
+  if (does(attacker, strategy::twins)) home_.count(fault::twin);
+  const auto sent = does(attacker, strategy::observers) && !home_.nodes.votes(to)
+                        ? mislead(attacker, to, packet)
+                        : packet;
+  if (const auto bent = sent ? bend(self, attacker, to, sent) : nullptr)
     home_.post(self, to, bent, chance_.chance(300));
 }
 
@@ -266,10 +268,10 @@ packet_ptr adversary::lie(const member& attacker, const wire_message& message) {
 }
 
 digest adversary::random_digest() {
-  digest x;
-  for (auto& each : x.raw)
+  digest drawn;
+  for (auto& each : drawn.raw)
     each = static_cast<std::uint8_t>(chance_.next());
-  return x;
+  return drawn;
 }
 
 certificate adversary::random_certificate(const member& attacker) {
@@ -400,70 +402,78 @@ void adversary::learn(const wire_message& message) {
   }
 }
 
-void adversary::learn(const block_ptr& x) {
-  if (x->content.epoch != home_.nodes.epoch || !by_digest_.emplace(x->id, x).second) return;
-  blocks_[x->content.view].push_back(x);
-  react_to(x);
+void adversary::learn(const block_ptr& block) {
+  if (block->content.epoch != home_.nodes.epoch || !by_digest_.emplace(block->id, block).second)
+    return;
+  blocks_[block->content.view].push_back(block);
+  react_to(block);
 }
 
-void adversary::learn(const batch_ptr& x) {
-  auto& next = next_in_lane_[{x->content.lane, x->content.parent}];
-  if (std::find(next.begin(), next.end(), x->tip()) == next.end()) next.push_back(x->tip());
+void adversary::learn(const batch_ptr& batch) {
+  auto& next = next_in_lane_[{batch->content.lane, batch->content.parent}];
+  if (std::find(next.begin(), next.end(), batch->tip()) == next.end())
+    next.push_back(batch->tip());
 }
 
 /// Completes a certificate as soon as only votes of its own nodes are missing.
-void adversary::learn(const vote& x) {
-  if (!home_.nodes.votes(x.signer)) return;
-  auto& collected = votes_[{x.position, x.kind, x.subject}];
-  if (!collected.emplace(x.signer, x.signed_by).second) return;
+void adversary::learn(const vote& ballot) {
+  if (!home_.nodes.votes(ballot.signer)) return;
+  auto& collected = votes_[{ballot.position, ballot.kind, ballot.subject}];
+  if (!collected.emplace(ballot.signer, ballot.signed_by).second) return;
   std::size_t reachable = collected.size();
   for (const auto& each : members_)
     reachable += home_.nodes.votes(each.first) && !collected.contains(each.first);
   if (reachable < home_.nodes.quorum()) return;
   for (const auto& [node, each] : members_)
     if (home_.nodes.votes(node))
-      collected.emplace(node, each.keys.make(x.kind, x.position, x.subject).signed_by);
-  certificate certificate{x.kind, x.position, x.subject, {collected.begin(), collected.end()}};
+      collected.emplace(node,
+                        each.keys.make(ballot.kind, ballot.position, ballot.subject).signed_by);
+  certificate certificate{
+      ballot.kind, ballot.position, ballot.subject, {collected.begin(), collected.end()}};
   learn(certificate);
 }
 
-void adversary::learn(const certificate& x) {
-  auto& of_kind = x.kind == item_kind::notarize  ? notarizations_
-                  : x.kind == item_kind::nullify ? nullifications_
-                                                 : finalizations_;
-  if (of_kind.contains(x.view) || members_.empty()
-      || !verify(x, home_.nodes, members_.begin()->second.keys))
+void adversary::learn(const certificate& certificate) {
+  auto& of_kind = certificate.kind == item_kind::notarize  ? notarizations_
+                  : certificate.kind == item_kind::nullify ? nullifications_
+                                                           : finalizations_;
+  if (of_kind.contains(certificate.view) || members_.empty()
+      || !verify(certificate, home_.nodes, members_.begin()->second.keys))
     return;
-  of_kind.emplace(x.view, x);
-  if (x.view >= frontier_ || x.kind == item_kind::finalize)
-    frontier_ = std::max(frontier_, x.view + 1);
-  react_to(x);
+  of_kind.emplace(certificate.view, certificate);
+  if (certificate.view >= frontier_ || certificate.kind == item_kind::finalize)
+    frontier_ = std::max(frontier_, certificate.view + 1);
+  react_to(certificate);
 }
 
-void adversary::react_to(const block_ptr& x) {
+void adversary::react_to(const block_ptr& block) {
   for (auto& [self, each] : members_) {
     if (!active_
         || !does(each, strategy::bit(strategy::equivocate | strategy::rogue | strategy::hoard)))
       continue;
-    if (chance_.chance(500)) cast(self, item_kind::notarize, x->content.view, x->id, 600);
-    if (chance_.chance(150)) cast(self, item_kind::finalize, x->content.view, x->id, 500);
-    if (chance_.chance(150)) cast(self, item_kind::nullify, x->content.view, digest{}, 500);
-    if (does(each, strategy::rogue) && !has(x->leader) && malice_.chance(20)) forge(self, x);
+    if (chance_.chance(500))
+      cast(self, item_kind::notarize, block->content.view, block->id, 600);
+    if (chance_.chance(150))
+      cast(self, item_kind::finalize, block->content.view, block->id, 500);
+    if (chance_.chance(150)) cast(self, item_kind::nullify, block->content.view, digest{}, 500);
+    if (does(each, strategy::rogue) && !has(block->leader) && malice_.chance(20))
+      forge(self, block);
   }
 }
 
-void adversary::react_to(const certificate& x) {
+void adversary::react_to(const certificate& certificate) {
   for (auto& [self, each] : members_) {
     if (!active_) return;
     if (does(each, strategy::hoard)) {
       home_.count(fault::hoarded_certificate);
-      if (chance_.chance(400)) send_some(self, x, chance_.below(800));
+      if (chance_.chance(400)) send_some(self, certificate, chance_.below(800));
     }
-    if (x.kind != item_kind::notarize
+    if (certificate.kind != item_kind::notarize
         || !does(each, strategy::bit(strategy::equivocate | strategy::rogue)))
       continue;
-    if (chance_.chance(500)) cast(self, item_kind::finalize, x.view, x.block, 600);
-    if (chance_.chance(300)) cast(self, item_kind::nullify, x.view, digest{}, 600);
+    if (chance_.chance(500))
+      cast(self, item_kind::finalize, certificate.view, certificate.block, 600);
+    if (chance_.chance(300)) cast(self, item_kind::nullify, certificate.view, digest{}, 600);
   }
 }
 

@@ -99,12 +99,12 @@ private:
 
   // learning from messages
   void learn(const wire_message& message);
-  void learn(const vote& x);
-  void learn(const certificate& x);
-  void learn(const block_ptr& x);
-  void learn(const batch_ptr& x);
-  void react_to(const block_ptr& x);
-  void react_to(const certificate& x);
+  void learn(const vote& ballot);
+  void learn(const certificate& certificate);
+  void learn(const block_ptr& block);
+  void learn(const batch_ptr& batch);
+  void react_to(const block_ptr& block);
+  void react_to(const certificate& certificate);
 
   // rogue proposals
   void propose_if_leading();

@@ -90,11 +90,11 @@ void checker::promise(node_index node, const signed_item& item) {
 }
 
 void checker::store(node_index node, const signed_item& item) {
-  auto& x = nodes_[node].stored[item.position];
-  if (item.kind == item_kind::proposal) x.proposed = item.subject;
-  if (item.kind == item_kind::notarize) x.notarized = item.subject;
-  if (item.kind == item_kind::finalize) x.finalized = item.subject;
-  if (item.kind == item_kind::nullify) x.nullified = true;
+  auto& on_disk = nodes_[node].stored[item.position];
+  if (item.kind == item_kind::proposal) on_disk.proposed = item.subject;
+  if (item.kind == item_kind::notarize) on_disk.notarized = item.subject;
+  if (item.kind == item_kind::finalize) on_disk.finalized = item.subject;
+  if (item.kind == item_kind::nullify) on_disk.nullified = true;
 }
 
 bool checker::is_stored(const node_view& node, const signed_item& item) const {
@@ -165,37 +165,42 @@ void checker::sent(node_index node, const packet_ptr& packet, const model_disk& 
   std::visit([&](const auto& x) { check_sent(node, x, disk); }, packet->content);
 }
 
-void checker::check_sent(node_index node, const vote& x, const model_disk& disk) {
-  if (x.signer == node) check_vote(node, x, disk);
+void checker::check_sent(node_index node, const vote& item, const model_disk& disk) {
+  if (item.signer == node) check_vote(node, item, disk);
 }
 
-void checker::check_sent(node_index node, const certificate& x, const model_disk& disk) {
-  hold(node, x);
-  for (const auto& [signer, signed_by] : x.votes)
-    if (signer == node) check_vote(node, {x.kind, signer, x.view, x.block, signed_by}, disk);
+void checker::check_sent(node_index node, const certificate& certificate,
+                         const model_disk& disk) {
+  hold(node, certificate);
+  for (const auto& [signer, signed_by] : certificate.votes)
+    if (signer == node)
+      check_vote(node,
+                 {certificate.kind, signer, certificate.view, certificate.block, signed_by},
+                 disk);
 }
 
-void checker::check_sent(node_index node, const proposal& x, const model_disk& disk) {
-  for (const auto& each : x.justification)
+void checker::check_sent(node_index node, const proposal& message, const model_disk& disk) {
+  for (const auto& each : message.justification)
     hold(node, each);
-  if (x.block->leader != node) return;
-  promise(node, x.block->as_item());
-  check_valid(node, x.block->id, disk);
-  if (check_order_ && !is_stored(nodes_[node], x.block->as_item()))
-    report(node, "stored before sent", "proposal " + describe(x.block->content));
+  if (message.block->leader != node) return;
+  promise(node, message.block->as_item());
+  check_valid(node, message.block->id, disk);
+  if (check_order_ && !is_stored(nodes_[node], message.block->as_item()))
+    report(node, "stored before sent", "proposal " + describe(message.block->content));
 }
 
-void checker::check_sent(node_index node, const fetched_range& x, const model_disk&) {
-  if (x.blocks.back()->content.epoch == nodes_set_.epoch) hold(node, x.finalization);
+void checker::check_sent(node_index node, const fetched_range& range, const model_disk&) {
+  if (range.blocks.back()->content.epoch == nodes_set_.epoch) hold(node, range.finalization);
 }
 
-void checker::check_sent(node_index node, const batch_message& x, const model_disk& disk) {
-  if (check_order_ && !disk.find(x.batch->id))
-    report(node, "stored before sent", "batch " + describe(x.batch->tip()));
+void checker::check_sent(node_index node, const batch_message& message,
+                         const model_disk& disk) {
+  if (check_order_ && !disk.find(message.batch->id))
+    report(node, "stored before sent", "batch " + describe(message.batch->tip()));
 }
 
-void checker::check_sent(node_index node, const have_message& x, const model_disk& disk) {
-  check_tips(node, x.tips, disk);
+void checker::check_sent(node_index node, const have_message& message, const model_disk& disk) {
+  check_tips(node, message.tips, disk);
 }
 
 void checker::check_vote(node_index node, const vote& item, const model_disk& disk) {
@@ -238,11 +243,12 @@ void checker::check_vote(node_index node, const vote& item, const model_disk& di
 // --- effects of consensus
 
 /// A valid finalization for a view for which the node has a nullification.
-bool checker::contradicts_what_it_holds(node_index node, const certificate& x,
+bool checker::contradicts_what_it_holds(node_index node, const certificate& certificate,
                                         const consensus::snapshot& before) const {
-  return x.kind == item_kind::finalize && nodes_[node].nullified.contains(x.view)
-         && !before.halted && x.view > before.finalized_view
-         && verify(x, nodes_set_, keys_).has_value();
+  return certificate.kind == item_kind::finalize
+         && nodes_[node].nullified.contains(certificate.view) && !before.halted
+         && certificate.view > before.finalized_view
+         && verify(certificate, nodes_set_, keys_).has_value();
 }
 
 void checker::note_event(node_index node, const decltype(consensus::event::payload)& payload,
@@ -315,20 +321,20 @@ void checker::resolved(node_index node, const std::vector<consensus::effect>& ef
 
 /// S18.3: a new block contains the evidence that its leader has and the chain lacks, at most
 /// four items, and no evidence that the leader saw in a final block.
-void checker::check_new_block(node_index node, const block& x) {
+void checker::check_new_block(node_index node, const block& content) {
   const auto& self = nodes_[node];
-  auto reported = told_by(x.parent, self.started_at);
-  for (const auto& each : x.contradictions) {
+  auto reported = told_by(content.parent, self.started_at);
+  for (const auto& each : content.contradictions) {
     const auto offence = offence_of(each);
     if (self.seen.contains(offence) || !reported.insert(offence).second)
       report(node, "evidence is told once",
-             describe(x) + " tells again of n" + std::to_string(offence.signer));
+             describe(content) + " tells again of n" + std::to_string(offence.signer));
   }
-  if (x.is_flush() || x.contradictions.size() >= limits::max_block_evidence) return;
+  if (content.is_flush() || content.contradictions.size() >= limits::max_block_evidence) return;
   for (const auto& each : self.found)
     if (!reported.contains(each))
       report(node, "evidence reaches the chain",
-             describe(x) + " keeps silent on n" + std::to_string(each.signer) + " at "
+             describe(content) + " keeps silent on n" + std::to_string(each.signer) + " at "
                  + std::to_string(each.position));
 }
 
@@ -343,22 +349,22 @@ std::set<offence> checker::told_by(const digest& block, block_height after) cons
 
 /// S7.6: nobody votes for a result that differs from its own. After a restart, a node remembers
 /// only its last result.
-void checker::check_claim(node_index node, const vote& x) {
+void checker::check_claim(node_index node, const vote& item) {
   const auto& self = nodes_[node];
-  const auto found = blocks_.find(x.subject);
+  const auto found = blocks_.find(item.subject);
   if (found == blocks_.end()) return;
   const auto& claim = found->second->content.executed;
   if (claim.height < self.started_at || claim.height > self.executed) return;
   const auto place = decided_.find(claim.height);
   if (place == decided_.end() || !place->second.execution) return;
   if (*place->second.execution != claim.execution)
-    report(node, "votes for its own result only", describe(x));
+    report(node, "votes for its own result only", describe(item));
 }
 
 /// Repeats checks that honest nodes must have made before they voted for this final block.
-void checker::check_final_block(node_index node, const sealed_block& x) {
-  const auto& content = x.content;
-  if (x.leader != nodes_set_.leader(content.view) || !keys_.check(x.as_item()))
+void checker::check_final_block(node_index node, const sealed_block& block) {
+  const auto& content = block.content;
+  if (block.leader != nodes_set_.leader(content.view) || !keys_.check(block.as_item()))
     report(node, "blocks are by their leaders", describe(content));
   for (const auto& each : content.contradictions)
     observed(node, each);
@@ -371,18 +377,18 @@ void checker::check_final_block(node_index node, const sealed_block& x) {
     report(node, "time goes forward", describe(content) + " is of the future");
 }
 
-void checker::check_batches_stored(node_index node, const vote& x, const model_disk& disk) {
-  const auto found = blocks_.find(x.subject);
+void checker::check_batches_stored(node_index node, const vote& item, const model_disk& disk) {
+  const auto found = blocks_.find(item.subject);
   if (found == blocks_.end())
-    return report(node, "stored before sent", describe(x) + " of a block never seen");
+    return report(node, "stored before sent", describe(item) + " of a block never seen");
   const auto& content = found->second->content;
   const auto* below = cut_after(content.parent);
   if (!below)
-    return report(node, "stored before sent", describe(x) + " on a parent never seen");
+    return report(node, "stored before sent", describe(item) + " on a parent never seen");
   for (const auto& tip : content.cut)
     if (tip.lane >= below->size() || !disk.holds_chain(tip, (*below)[tip.lane].seq))
       return report(node, "stored before sent",
-                    describe(x) + " without batch " + describe(tip));
+                    describe(item) + " without batch " + describe(tip));
 }
 
 /// S2 and S7.6 for blocks that a node proposes or votes for. Times and results are checked
@@ -420,32 +426,36 @@ void checker::check_valid(node_index node, const digest& block_digest, const mod
 }
 
 /// S22, S23.
-std::string checker::why_closing_is_invalid(const block& x, const sealed_block& parent) const {
+std::string checker::why_closing_is_invalid(const block& content,
+                                            const sealed_block& parent) const {
   const auto& before = parent.content;
-  if (x.closes && !x.cut.empty()) return "adds batches at the end of its epoch";
-  if (x.closes && x.closes->next != sealed_) return "names a voter set that is not sealed";
-  if (!before.closes || before.epoch != x.epoch)
-    return x.is_flush() ? "follows no closing block" : "";
+  if (content.closes && !content.cut.empty()) return "adds batches at the end of its epoch";
+  if (content.closes && content.closes->next != sealed_)
+    return "names a voter set that is not sealed";
+  if (!before.closes || before.epoch != content.epoch)
+    return content.is_flush() ? "follows no closing block" : "";
   const auto& first = before.is_flush() ? before.closes->first : parent.id;
-  return x.closes && x.closes->first == first ? "" : "does not name the closing block";
+  return content.closes && content.closes->first == first ? ""
+                                                          : "does not name the closing block";
 }
 
 /// S23: the closing block is the last one that is delivered, and it comes with a proof.
 void checker::check_handover(node_index node, const consensus::deliver& delivery) {
-  const auto& x = delivery.block->content;
-  if (x.is_flush()) return report(node, "one closing block", "delivered " + describe(x));
-  if (!x.closes) return;
+  const auto& content = delivery.block->content;
+  if (content.is_flush())
+    return report(node, "one closing block", "delivered " + describe(content));
+  if (!content.closes) return;
   const auto proves = [&](const fetched_range& proof) {
     const auto& last = *proof.blocks.back();
     return proof.blocks.size() <= 2 && proof.blocks.front()->id == delivery.block->id
            && (proof.blocks.size() == 1
-               || last.content.closes == closing{x.closes->next, delivery.block->id})
+               || last.content.closes == closing{content.closes->next, delivery.block->id})
            && proof.finalization.kind == item_kind::finalize
            && proof.finalization.block == last.id
            && verify(proof.finalization, nodes_set_, keys_).has_value();
   };
   if (!delivery.proof || !proves(*delivery.proof))
-    report(node, "handovers verify", describe(x));
+    report(node, "handovers verify", describe(content));
 }
 
 /// Skips batches that are missing: check_batches_stored reports them.
@@ -524,10 +534,10 @@ void checker::hold(node_index node, const certificate& certificate) {
 
 void checker::learn(const block_ptr& block) { blocks_.emplace(block->id, block); }
 
-void checker::learn(const wire_message& x) {
-  if (const auto* proposed = std::get_if<proposal>(&x)) learn(proposed->block);
-  if (const auto* fetched = std::get_if<fetched_block>(&x)) learn(fetched->block);
-  if (const auto* range = std::get_if<fetched_range>(&x))
+void checker::learn(const wire_message& message) {
+  if (const auto* proposed = std::get_if<proposal>(&message)) learn(proposed->block);
+  if (const auto* fetched = std::get_if<fetched_block>(&message)) learn(fetched->block);
+  if (const auto* range = std::get_if<fetched_range>(&message))
     for (const auto& block : range->blocks)
       learn(block);
 }

@@ -128,12 +128,12 @@ private:
   };
 
   // Checks of sent messages.
-  void check_sent(node_index node, const vote& x, const model_disk& disk);
-  void check_sent(node_index node, const certificate& x, const model_disk& disk);
-  void check_sent(node_index node, const proposal& x, const model_disk& disk);
-  void check_sent(node_index node, const fetched_range& x, const model_disk& disk);
-  void check_sent(node_index node, const batch_message& x, const model_disk& disk);
-  void check_sent(node_index node, const have_message& x, const model_disk& disk);
+  void check_sent(node_index node, const vote& item, const model_disk& disk);
+  void check_sent(node_index node, const certificate& certificate, const model_disk& disk);
+  void check_sent(node_index node, const proposal& message, const model_disk& disk);
+  void check_sent(node_index node, const fetched_range& range, const model_disk& disk);
+  void check_sent(node_index node, const batch_message& message, const model_disk& disk);
+  void check_sent(node_index node, const have_message& message, const model_disk& disk);
   template <class Other>
   void check_sent(node_index, const Other&, const model_disk&) {}
 
@@ -142,18 +142,18 @@ private:
   void store(node_index node, const signed_item& item);
   bool is_stored(const node_view& node, const signed_item& item) const;
   void check_vote(node_index node, const vote& item, const model_disk& disk);
-  void check_batches_stored(node_index node, const vote& x, const model_disk& disk);
+  void check_batches_stored(node_index node, const vote& item, const model_disk& disk);
   void check_reported(node_index node, const std::function<view_number()>& final_view);
   void check_valid(node_index node, const digest& block_digest, const model_disk& disk);
   std::string why_cut_is_invalid(const block& content, const full_cut& below,
                                  const model_disk& disk) const;
-  std::string why_closing_is_invalid(const block& x, const sealed_block& parent) const;
+  std::string why_closing_is_invalid(const block& content, const sealed_block& parent) const;
   void check_handover(node_index node, const consensus::deliver& delivery);
   void check_tips(node_index node, const std::vector<lane_tip>& tips, const model_disk& disk);
-  void check_new_block(node_index node, const block& x);
-  void check_claim(node_index node, const vote& x);
-  void check_final_block(node_index node, const sealed_block& x);
-  bool contradicts_what_it_holds(node_index node, const certificate& x,
+  void check_new_block(node_index node, const block& content);
+  void check_claim(node_index node, const vote& item);
+  void check_final_block(node_index node, const sealed_block& block);
+  bool contradicts_what_it_holds(node_index node, const certificate& certificate,
                                  const consensus::snapshot& before) const;
   /// The offences in `block` and its ancestors above the height `after`.
   std::set<offence> told_by(const digest& block, block_height after) const;
@@ -162,7 +162,7 @@ private:
   /// those of all other nodes in its view.
   void hold(node_index node, const certificate& certificate);
   void learn(const block_ptr& block);
-  void learn(const wire_message& x);
+  void learn(const wire_message& message);
   const full_cut* cut_after(const digest& block);
 
   const bool check_order_, treason_;

@@ -43,17 +43,18 @@ void model_disk::commit(const std::vector<batch_ptr>& batches) {
 
 /// S31.3: the operations of a batch, without those that are carried and lack a valid origin
 /// signature.
-static std::vector<const operation*> with_valid_origin_signatures(const sealed_batch& x,
+static std::vector<const operation*> with_valid_origin_signatures(const sealed_batch& batch,
                                                                   const digest& chain) {
   std::vector<const operation*> out;
-  const auto& all = x.content.operations;
+  const auto& all = batch.content.operations;
   bool is_vouched = false;
   for (std::size_t i = 0; i < all.size(); ++i) {
     const auto& mark = all[i].carried;
     if (!continues_forwarded_batch(all, i))
-      is_vouched = all[i].has_origin_signature()
-                   && mark->origin->signed_by
-                          == quick_link_signature(mark->node, x.origin_digest_at(chain, i).raw);
+      is_vouched =
+          all[i].has_origin_signature()
+          && mark->origin->signed_by
+                 == quick_link_signature(mark->node, batch.origin_digest_at(chain, i).raw);
     if (!mark || is_vouched) out.push_back(&all[i]);
   }
   return out;
@@ -159,11 +160,11 @@ result<digest> model_disk::execute(const consensus::deliver& delivery) {
 }
 
 static view_number view_of(const consensus::record& record) {
-  if (const auto* x = std::get_if<vote>(&record)) return x->position;
-  if (const auto* x = std::get_if<consensus::own_proposal>(&record))
-    return x->block->content.view;
-  if (const auto* x = std::get_if<consensus::kept_block>(&record))
-    return x->block->content.view;
+  if (const auto* ballot = std::get_if<vote>(&record)) return ballot->position;
+  if (const auto* own = std::get_if<consensus::own_proposal>(&record))
+    return own->block->content.view;
+  if (const auto* kept = std::get_if<consensus::kept_block>(&record))
+    return kept->block->content.view;
   return std::get<certificate>(record).view;
 }
 
@@ -189,15 +190,15 @@ std::optional<digest> model_disk::sealed() const {
 
 bool model_disk::has_key(node_index self, const voter_set& in) const {
   const auto* own = in.find(self);
-  return own && std::ranges::any_of(keys_, [&](const auto& x) {
-           return x.second == own->vote_key;
+  return own && std::ranges::any_of(keys_, [&](const auto& entry) {
+           return entry.second == own->vote_key;
          });
 }
 
 void model_disk::destroy_old_keys(node_index self) {
   const auto* own = voters_.find(self);
-  std::erase_if(keys_, [&](const auto& x) {
-    return x.first <= voters_.epoch && (!own || x.second != own->vote_key);
+  std::erase_if(keys_, [&](const auto& entry) {
+    return entry.first <= voters_.epoch && (!own || entry.second != own->vote_key);
   });
 }
 

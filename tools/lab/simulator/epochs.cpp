@@ -74,13 +74,13 @@ void world::work_until_crash() {
 
 /// Loses the `finalize` votes for closing blocks and for some flush blocks. Then a later block
 /// must be the proof, or only one node learns that the epoch has ended.
-bool world::hides_closing(era& in, node_index to, const wire_message& x) {
+bool world::hides_closing(era& in, node_index to, const wire_message& message) {
   if (!in.loses_finalize) return false;
-  if (const auto* proposed = std::get_if<proposal>(&x);
+  if (const auto* proposed = std::get_if<proposal>(&message);
       proposed && proposed->block->content.closes)
     if (!proposed->block->content.is_flush() || proposed->block->id.raw[0] < 100)
       in.hidden.insert(proposed->block->id);
-  const auto* voted = std::get_if<vote>(&x);
+  const auto* voted = std::get_if<vote>(&message);
   return voted && voted->kind == item_kind::finalize && in.hidden.contains(voted->subject)
          && to != voted->subject.raw[1] % (2 * size_);
 }
@@ -170,15 +170,15 @@ void world::change_members() {
   after(plan_.between(10'000, 600'000), [this] { change_members(); });
 }
 
-/// True if at most f voters are faulty after `x`, whichever candidates join.
-bool world::tolerates(const model_members& all, const member_change& x) const {
+/// True if at most f voters are faulty after `change`, whichever candidates join.
+bool world::tolerates(const model_members& all, const member_change& change) const {
   std::size_t staying = 0, joining = 0, faulty = 0;
   for (node_index i = 0; i < size_; ++i) {
-    if (i == x.node && x.kind == change_kind::remove) continue;
+    if (i == change.node && change.kind == change_kind::remove) continue;
     if (all.is(i, node_role::voter)) {
       ++staying;
       faulty += is_faulty(i) || !by_node_[i].front()->disk().has_key(i);
-    } else if (i == x.node || all.is(i, node_role::candidate)) {
+    } else if (i == change.node || all.is(i, node_role::candidate)) {
       joining += is_faulty(i);
     }
   }
@@ -194,20 +194,20 @@ member_change world::choose_change() {
     const auto lot = plan_.below(30);
     if (lot == 0 && newcomer < size_) return {change_kind::add_observer, newcomer};
     if (lot < 3 && !is_faulty(voter)) return {change_kind::rekey, voter};
-    const auto x = lot < 12 ? member_change{change_kind::add, newcomer}
-                            : member_change{change_kind::remove, voter};
-    if (x.node < size_ && tolerates(all, x)) return x;
+    const auto change = lot < 12 ? member_change{change_kind::add, newcomer}
+                                 : member_change{change_kind::remove, voter};
+    if (change.node < size_ && tolerates(all, change)) return change;
   }
 }
 
-void world::decide(member_change x) {
-  x.serial = ++decided_;
+void world::decide(member_change change) {
+  change.serial = ++decided_;
   note(nullptr, [&] {
     static constexpr const char* names[] = {"add", "add observer", "remove", "rekey"};
-    return std::string("decision: ") + names[static_cast<int>(x.kind)] + " n"
-           + std::to_string(x.node);
+    return std::string("decision: ") + names[static_cast<int>(change.kind)] + " n"
+           + std::to_string(change.node);
   });
-  decisions_.push_back(x);
+  decisions_.push_back(change);
   if (decisions_.size() == 1) submit_decision(0);
 }
 

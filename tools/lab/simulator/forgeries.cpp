@@ -41,8 +41,8 @@ constexpr strategy_name strategy_names[] = {{strategy::all, "all"},
                                             {strategy::observers, "observers"}};
 
 template <class Sealed>
-std::shared_ptr<const Sealed> with_forged_signature(const Sealed& x) {
-  auto forged = x;
+std::shared_ptr<const Sealed> with_forged_signature(const Sealed& genuine) {
+  auto forged = genuine;
   forged.signed_by.raw[0] ^= 0x40;
   return std::make_shared<const Sealed>(std::move(forged));
 }

@@ -7,10 +7,10 @@
 namespace tallymesh::simulation {
 
 operation member_change::as_operation() const {
-  operation x;
-  x.id.raw = std::bit_cast<decltype(x.id.raw)>(*this);
-  x.contract = "mesh";
-  return x;
+  operation encoded;
+  encoded.id.raw = std::bit_cast<decltype(encoded.id.raw)>(*this);
+  encoded.contract = "mesh";
+  return encoded;
 }
 
 model_members::model_members(std::uint32_t epoch, std::uint16_t founders) {

@@ -151,9 +151,9 @@ struct describer {
 
 } // namespace
 
-std::uint64_t fingerprint(const wire_message& x) {
-  folder fold{mix(x.index())};
-  std::visit(fold, x);
+std::uint64_t fingerprint(const wire_message& message) {
+  folder fold{mix(message.index())};
+  std::visit(fold, message);
   // std::visit takes the visitor by reference, so the sum is the visited one's.
   return fold.sum;
 }
@@ -163,49 +163,52 @@ packet_ptr make_packet(wire_message content) {
   return std::make_shared<const packet>(packet{std::move(content), sum});
 }
 
-std::string describe(const lane_tip& x) {
-  return number(x.lane) + "/" + number(x.seq) + ":" + brief(x.batch);
+std::string describe(const lane_tip& tip) {
+  return number(tip.lane) + "/" + number(tip.seq) + ":" + brief(tip.batch);
 }
 
-std::string describe(const std::vector<lane_tip>& x) {
+std::string describe(const std::vector<lane_tip>& tips) {
   std::string text = "{";
-  for (const auto& each : x)
+  for (const auto& each : tips)
     if (each.seq != 0) text += (text.size() > 1 ? " " : "") + describe(each);
   return text + "}";
 }
 
-std::string describe(const block& x) {
-  return "v" + number(x.view) + " h" + number(x.height) + " on v" + number(x.parent_view) + " "
-         + brief(x.parent) + " cut " + describe(x.cut) + " executed h"
-         + number(x.executed.height) + " " + brief(x.executed.execution)
-         + (x.closes ? " closes for " + brief(x.closes->next) : "")
-         + (x.is_flush() ? " after " + brief(x.closes->first) : "");
+std::string describe(const block& content) {
+  return "v" + number(content.view) + " h" + number(content.height) + " on v"
+         + number(content.parent_view) + " " + brief(content.parent) + " cut "
+         + describe(content.cut) + " executed h" + number(content.executed.height) + " "
+         + brief(content.executed.execution)
+         + (content.closes ? " closes for " + brief(content.closes->next) : "")
+         + (content.is_flush() ? " after " + brief(content.closes->first) : "");
 }
 
-std::string describe(const certificate& x) {
-  std::string text = (x.kind == item_kind::nullify    ? "nullification v"
-                      : x.kind == item_kind::finalize ? "finalization v"
-                      : x.kind == item_kind::notarize ? "notarization v"
-                                                      : "certificate of a wrong kind v")
-                     + number(x.view);
-  if (!x.block.is_zero()) text += " " + brief(x.block);
+std::string describe(const certificate& certificate) {
+  std::string text =
+      (certificate.kind == item_kind::nullify    ? "nullification v"
+       : certificate.kind == item_kind::finalize ? "finalization v"
+       : certificate.kind == item_kind::notarize ? "notarization v"
+                                                 : "certificate of a wrong kind v")
+      + number(certificate.view);
+  if (!certificate.block.is_zero()) text += " " + brief(certificate.block);
   text += " by";
-  for (const auto& each : x.votes)
+  for (const auto& each : certificate.votes)
     text += " n" + number(each.first);
   return text;
 }
 
-std::string describe(const vote& x) {
-  return std::string(to_string(x.kind)) + " v" + number(x.position)
-         + (x.subject.is_zero() ? "" : " " + brief(x.subject)) + " by n" + number(x.signer);
+std::string describe(const vote& ballot) {
+  return std::string(to_string(ballot.kind)) + " v" + number(ballot.position)
+         + (ballot.subject.is_zero() ? "" : " " + brief(ballot.subject)) + " by n"
+         + number(ballot.signer);
 }
 
-std::string describe(const wire_message& x) {
-  const auto* ballot = std::get_if<vote>(&x);
-  const auto* certified = std::get_if<certificate>(&x);
+std::string describe(const wire_message& message) {
+  const auto* ballot = std::get_if<vote>(&message);
+  const auto* certified = std::get_if<certificate>(&message);
   // The text of votes and certificates contains their name.
-  if (ballot || certified) return std::visit(describer{}, x);
-  return std::string(name_of(x)) + " " + std::visit(describer{}, x);
+  if (ballot || certified) return std::visit(describer{}, message);
+  return std::string(name_of(message)) + " " + std::visit(describer{}, message);
 }
 
 } // namespace tallymesh::simulation

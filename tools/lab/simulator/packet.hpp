@@ -15,13 +15,13 @@ using packet_ptr = std::shared_ptr<const packet>;
 packet_ptr make_packet(wire_message content);
 
 /// Depends on everything in the message that a machine can react to.
-std::uint64_t fingerprint(const wire_message& x);
+std::uint64_t fingerprint(const wire_message& message);
 
-std::string describe(const wire_message& x);
-std::string describe(const lane_tip& x);
-std::string describe(const std::vector<lane_tip>& x);
-std::string describe(const block& x);
-std::string describe(const certificate& x);
-std::string describe(const vote& x);
+std::string describe(const wire_message& message);
+std::string describe(const lane_tip& tip);
+std::string describe(const std::vector<lane_tip>& tips);
+std::string describe(const block& content);
+std::string describe(const certificate& certificate);
+std::string describe(const vote& ballot);
 
 } // namespace tallymesh::simulation

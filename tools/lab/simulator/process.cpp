@@ -9,18 +9,19 @@ namespace tallymesh::simulation {
 
 namespace {
 
-const consensus::persist* as_persist(const consensus::effect& x) {
-  return std::get_if<consensus::persist>(&x);
+const consensus::persist* as_persist(const consensus::effect& effect) {
+  return std::get_if<consensus::persist>(&effect);
 }
-const mempool::persist* as_persist(const mempool::effect& x) {
-  return std::get_if<mempool::persist>(&x);
-}
-
-part part_of(const wire_message& x) {
-  return receiver_of_kind(x.index()) == peer_actor::mempool ? part::lanes : part::agreement;
+const mempool::persist* as_persist(const mempool::effect& effect) {
+  return std::get_if<mempool::persist>(&effect);
 }
 
-std::string describe_record(const consensus::record& x) {
+part part_of(const wire_message& message) {
+  return receiver_of_kind(message.index()) == peer_actor::mempool ? part::lanes
+                                                                  : part::agreement;
+}
+
+std::string describe_record(const consensus::record& stored) {
   return std::visit(overload{[](const vote& each) { return describe(each); },
                              [](const consensus::own_proposal& each) {
                                return "own proposal " + describe(each.block->content);
@@ -29,32 +30,32 @@ std::string describe_record(const consensus::record& x) {
                                return "block " + describe(each.block->content);
                              },
                              [](const certificate& each) { return describe(each); }},
-                    x);
+                    stored);
 }
 
 /// Messages between the two machines. Other events are in the trace already.
-std::string describe_event(const agreement_event& x) {
-  if (const auto* each = std::get_if<machines::work_changed>(&x))
+std::string describe_event(const agreement_event& event) {
+  if (const auto* each = std::get_if<machines::work_changed>(&event))
     return "  . available " + describe(each->available) + " early " + describe(each->early);
-  if (const auto* each = std::get_if<machines::cut_built>(&x))
+  if (const auto* each = std::get_if<machines::cut_built>(&event))
     return "  . cut built on " + each->parent.short_hex() + " " + describe(each->cut);
-  if (const auto* each = std::get_if<machines::batches_ready>(&x))
+  if (const auto* each = std::get_if<machines::batches_ready>(&event))
     return "  . batches ready of " + each->block.short_hex();
-  if (const auto* each = std::get_if<machines::batches_invalid>(&x))
+  if (const auto* each = std::get_if<machines::batches_invalid>(&event))
     return "  . batches invalid of " + each->block.short_hex();
-  if (const auto* each = std::get_if<machines::evidence_found>(&x))
+  if (const auto* each = std::get_if<machines::evidence_found>(&event))
     return "  . evidence " + describe(each->proof.first) + " against "
            + describe(each->proof.second);
   return {};
 }
 
-std::string describe_event(const lanes_event& x) {
-  if (const auto* each = std::get_if<machines::cut_wanted>(&x))
+std::string describe_event(const lanes_event& event) {
+  if (const auto* each = std::get_if<machines::cut_wanted>(&event))
     return "  . cut wanted on " + each->parent.short_hex() + " " + describe(each->parent_cut);
-  if (const auto* each = std::get_if<machines::batches_wanted>(&x))
+  if (const auto* each = std::get_if<machines::batches_wanted>(&event))
     return "  . batches wanted of " + each->block.short_hex() + " " + describe(each->parent_cut)
            + " to " + describe(each->cut) + (each->certified ? " certified" : "");
-  if (const auto* each = std::get_if<mempool::cut_finalized>(&x))
+  if (const auto* each = std::get_if<mempool::cut_finalized>(&event))
     return "  . final cut " + describe(each->cut);
   return {};
 }
@@ -68,8 +69,8 @@ process::process(world& home, std::size_t id, node_index node, bool honest,
       disk_(home.empty_disk()), chance_(mix(home.seed() ^ mix(1000 + id))) {
   disk_.has_quotas = home.has_quotas();
   disk_.add_key(home.domain().epoch, quick_vote_key(node, 0));
-  lanes_settings_.sign_as_origin = [node](bytes_view x) {
-    return quick_link_signature(node, x);
+  lanes_settings_.sign_as_origin = [node](bytes_view message) {
+    return quick_link_signature(node, message);
   };
 }
 
@@ -277,9 +278,9 @@ void process::switch_later(part which) {
 void process::switch_machine(part which) {
   flush(which);
   if (!running_) return;
-  const auto tell = [&](const auto& x) {
+  const auto tell = [&](const auto& event) {
     if (!running_) return;
-    which == part::agreement ? happen(agreement_event{x}) : happen(lanes_event{x});
+    which == part::agreement ? happen(agreement_event{event}) : happen(lanes_event{event});
   };
   if (which == part::agreement) {
     active("enters an epoch");
@@ -333,14 +334,14 @@ machines::peer_up process::report_of(node_index peer, part which) const {
 }
 
 /// S28.3.
-bool process::may_receive(node_index peer, const wire_message& x) const {
+bool process::may_receive(node_index peer, const wire_message& message) const {
   if (!disk_.members().is(peer, node_role::retired)) return true;
   const auto last = disk_.members().facts.parties[peer].last_epoch;
-  if (const auto* range = std::get_if<fetched_range>(&x))
+  if (const auto* range = std::get_if<fetched_range>(&message))
     return range->blocks.back()->content.epoch <= last;
-  if (const auto* found = std::get_if<fetched_batches>(&x))
+  if (const auto* found = std::get_if<fetched_batches>(&message))
     return found->batches.front()->content.epoch <= last;
-  return epoch_of(part_of(x)) <= last || std::holds_alternative<status>(x);
+  return epoch_of(part_of(message)) <= last || std::holds_alternative<status>(message);
 }
 
 // --- events
@@ -448,22 +449,22 @@ bool process::fails_to_store() {
   return true;
 }
 
-void process::store(const consensus::persist& x) {
+void process::store(const consensus::persist& effect) {
   if (fails_to_store()) return;
   active("stores votes");
-  for (const auto& each : x.records) {
+  for (const auto& each : effect.records) {
     home_.fold(each.index() + 0x100);
     if (std::holds_alternative<vote>(each)) voted_epoch_ = epoch_of(part::agreement);
     home_.note(this, [&] { return "stores " + describe_record(each); });
   }
-  disk_.commit(x.records);
-  if (honest_) checks().committed(node_, x.records, disk_);
+  disk_.commit(effect.records);
+  if (honest_) checks().committed(node_, effect.records, disk_);
 }
 
-void process::store(const mempool::persist& x) {
+void process::store(const mempool::persist& effect) {
   if (fails_to_store()) return;
   active("stores batches");
-  for (const auto& each : x.batches) {
+  for (const auto& each : effect.batches) {
     home_.fold(digest_hash{}(each->id));
     home_.note(this, [&] {
       return "stores batch " + describe(each->tip()) + " of "
@@ -473,8 +474,8 @@ void process::store(const mempool::persist& x) {
       for (const auto& operation : each->content.operations)
         if (!operation.carried) promised_.insert(operation.id);
   }
-  disk_.commit(x.batches);
-  if (honest_) checks(part::lanes).committed(node_, x.batches);
+  disk_.commit(effect.batches);
+  if (honest_) checks(part::lanes).committed(node_, effect.batches);
 }
 
 void process::carry(const consensus::effect& effect) {
@@ -550,8 +551,9 @@ void process::carry(const mempool::effect& effect) {
 
 // --- messages
 
-static bool is_quiet_talk(const wire_message& x) {
-  return std::holds_alternative<status>(x) || std::holds_alternative<have_message>(x);
+static bool is_quiet_talk(const wire_message& message) {
+  return std::holds_alternative<status>(message)
+         || std::holds_alternative<have_message>(message);
 }
 
 void process::transmit(node_index to, const packet_ptr& packet) {
@@ -590,10 +592,10 @@ void process::send_all(wire_message content) {
       transmit(to, packet);
 }
 
-void process::send_each(const machines::multicast& x) {
-  const auto packet = make_packet(x.message);
+void process::send_each(const machines::multicast& effect) {
+  const auto packet = make_packet(effect.message);
   const auto life = life_;
-  for (const auto to : x.to)
+  for (const auto to : effect.to)
     if (life == life_) transmit(to, packet);
 }
 
@@ -689,14 +691,14 @@ void process::execute() {
   offer_key();
 }
 
-void process::serve(const consensus::serve_range& x) {
-  if (const auto answer = disk_.read_range(x.from, traits_.range_blocks))
-    transmit(x.to, make_packet(*answer));
+void process::serve(const consensus::serve_range& effect) {
+  if (const auto answer = disk_.read_range(effect.from, traits_.range_blocks))
+    transmit(effect.to, make_packet(*answer));
 }
 
-void process::serve(const mempool::serve_batches& x) {
-  auto answer = disk_.read_batches(x.request, traits_.answer_batches);
-  if (!answer.batches.empty()) transmit(x.to, make_packet(std::move(answer)));
+void process::serve(const mempool::serve_batches& effect) {
+  auto answer = disk_.read_batches(effect.request, traits_.answer_batches);
+  if (!answer.batches.empty()) transmit(effect.to, make_packet(std::move(answer)));
 }
 
 // --- reads
@@ -732,14 +734,15 @@ void process::submit(const operation& operation) {
   happen(lanes_event{mempool::operations_submitted{ticket, {operation}}});
 }
 
-void process::settle_admission(const mempool::admitted& x) {
-  const auto at = tickets_.find(x.ticket);
+void process::settle_admission(const mempool::admitted& answer) {
+  const auto at = tickets_.find(answer.ticket);
   if (at == tickets_.end()) {
     if (honest_)
-      checks().report(node_, "one answer a submission", "ticket " + std::to_string(x.ticket));
+      checks().report(node_, "one answer a submission",
+                      "ticket " + std::to_string(answer.ticket));
     return;
   }
-  if (x.verdicts.size() == 1 && x.verdicts[0] == mempool::admission::accepted) {
+  if (answer.verdicts.size() == 1 && answer.verdicts[0] == mempool::admission::accepted) {
     accepted_.insert(at->second);
     const bool in_own_lane = promised_.contains(at->second);
     if (!in_own_lane) home_.count(situation::carried_operation);

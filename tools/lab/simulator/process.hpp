@@ -132,7 +132,7 @@ private:
   void switch_machine(part which);
   std::uint32_t next_key() const { return losses_ << 16 | (disk_.voters().epoch + 1); }
   void offer_key();
-  bool may_receive(node_index peer, const wire_message& x) const;
+  bool may_receive(node_index peer, const wire_message& message) const;
   machines::peer_up report_of(node_index peer, part which) const;
 
   instant clock() const;
@@ -142,20 +142,20 @@ private:
   void flush(outbox<Effect>& out);
   void carry(const consensus::effect& effect);
   void carry(const mempool::effect& effect);
-  void store(const consensus::persist& x);
-  void store(const mempool::persist& x);
+  void store(const consensus::persist& effect);
+  void store(const mempool::persist& effect);
   void commit_happened();
   bool fails_to_store();
   void transmit(node_index to, const packet_ptr& packet);
   void send_all(wire_message content);
-  void send_each(const machines::multicast& x);
+  void send_each(const machines::multicast& effect);
   void set_alarm(part which, std::int64_t at_monotonic_ms);
   void pass(agreement_event event);
   void pass(lanes_event event);
   void queue_execution(const consensus::deliver& delivery);
-  void serve(const consensus::serve_range& x);
-  void serve(const mempool::serve_batches& x);
-  void settle_admission(const mempool::admitted& x);
+  void serve(const consensus::serve_range& effect);
+  void serve(const mempool::serve_batches& effect);
+  void settle_admission(const mempool::admitted& answer);
   void start_read_round();
   void end_read_round();
   void active(std::string_view deed);

@@ -50,9 +50,9 @@ public:
     return choices[below(choices.size())];
   }
   template <class T>
-  void shuffle(std::vector<T>& x) {
-    for (std::size_t i = x.size(); i > 1; --i)
-      std::swap(x[i - 1], x[below(i)]);
+  void shuffle(std::vector<T>& items) {
+    for (std::size_t i = items.size(); i > 1; --i)
+      std::swap(items[i - 1], items[below(i)]);
   }
 
 private:

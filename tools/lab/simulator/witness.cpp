@@ -17,8 +17,8 @@ constexpr std::uint64_t min_lane_window =
 
 } // namespace
 
-offence offence_of(const evidence& x) {
-  return {x.first.signer, x.first.kind == item_kind::batch, x.first.position};
+offence offence_of(const evidence& proof) {
+  return {proof.first.signer, proof.first.kind == item_kind::batch, proof.first.position};
 }
 
 bool witness::vouched(node_index sender, bool good) {
@@ -30,8 +30,8 @@ bool witness::in_window(view_number view, view_number final_view) const {
   return view > final_view && view <= final_view + 4u * nodes_.size;
 }
 
-bool witness::is_by_its_leader(const block_ptr& x) const {
-  return x->leader == nodes_.leader(x->content.view) && keys_.check(x->as_item());
+bool witness::is_by_its_leader(const block_ptr& block) const {
+  return block->leader == nodes_.leader(block->content.view) && keys_.check(block->as_item());
 }
 
 void witness::received(const consensus::received& event, view_number final_view, bool trusted) {
@@ -76,17 +76,17 @@ void witness::received(const consensus::received& event, view_number final_view,
 }
 
 /// The node accepted the certificate, so it has verified the votes in it.
-void witness::stored(const certificate& x) {
-  for (const auto& [signer, signed_by] : x.votes)
-    show({x.kind, signer, x.view, x.block, signed_by});
+void witness::stored(const certificate& certificate) {
+  for (const auto& [signer, signed_by] : certificate.votes)
+    show({certificate.kind, signer, certificate.view, certificate.block, signed_by});
 }
 
-void witness::show(const signed_item& x) {
-  auto& known = shown_[place_of(x)];
-  if (std::find(known.begin(), known.end(), x) != known.end()) return;
+void witness::show(const signed_item& item) {
+  auto& known = shown_[place_of(item)];
+  if (std::find(known.begin(), known.end(), item) != known.end()) return;
   for (const auto& each : known)
-    if (contradicts(each, x)) due_.push_back({each, x});
-  known.push_back(x);
+    if (contradicts(each, item)) due_.push_back({each, item});
+  known.push_back(item);
 }
 
 /// Number of bad signatures before `event`; those in `event` count later. The node may have

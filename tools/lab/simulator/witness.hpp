@@ -23,7 +23,7 @@ struct offence {
   std::uint64_t position = 0;
   auto operator<=>(const offence&) const = default;
 };
-offence offence_of(const evidence& x);
+offence offence_of(const evidence& proof);
 
 class witness {
 public:
@@ -32,7 +32,7 @@ public:
   /// `final_view`: at most the finalized view of the node. `trusted`: the sender is honest.
   void received(const consensus::received& event, view_number final_view, bool trusted);
   void linked(node_index peer) { bad_signatures_.erase(peer); }
-  void stored(const certificate& x);
+  void stored(const certificate& certificate);
   void voted_for(const signed_item& proposal) {
     shown_[place_of(proposal)].push_back(proposal);
   }
@@ -48,18 +48,18 @@ public:
 
 private:
   using place = std::pair<std::uint64_t, node_index>;
-  static place place_of(const signed_item& x) { return {x.position, x.signer}; }
+  static place place_of(const signed_item& item) { return {item.position, item.signer}; }
   /// S26.1.
-  bool counts(const machines::received& x) const {
-    return x.epoch == nodes_.epoch && nodes_.votes(x.sender);
+  bool counts(const machines::received& event) const {
+    return event.epoch == nodes_.epoch && nodes_.votes(event.sender);
   }
   bool vouched(node_index sender, bool good);
   std::size_t forged_lately(const mempool::received& event, std::int64_t now_ms);
   void show(const batch_ptr& batch, const full_cut& final_cut, std::size_t max_bytes,
             const model_disk& disk);
-  void show(const signed_item& x);
+  void show(const signed_item& item);
   bool in_window(view_number view, view_number final_view) const;
-  bool is_by_its_leader(const block_ptr& x) const;
+  bool is_by_its_leader(const block_ptr& block) const;
 
   const validator_set& nodes_;
   const credentials& keys_;

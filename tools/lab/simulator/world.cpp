@@ -149,16 +149,16 @@ void world::choose_climate() {
 }
 
 process_traits world::choose_traits() {
-  process_traits x;
-  x.group_commits = plan_.chance(400);
-  x.commit_us = plan_.between(200, 8'000);
-  x.execute_us = plan_.pick(std::vector<std::int64_t>{300, 5'000, 50'000});
-  x.range_blocks = static_cast<std::size_t>(plan_.between(1, 32));
-  x.answer_batches = static_cast<std::size_t>(plan_.between(1, 16));
+  process_traits traits;
+  traits.group_commits = plan_.chance(400);
+  traits.commit_us = plan_.between(200, 8'000);
+  traits.execute_us = plan_.pick(std::vector<std::int64_t>{300, 5'000, 50'000});
+  traits.range_blocks = static_cast<std::size_t>(plan_.between(1, 32));
+  traits.answer_batches = static_cast<std::size_t>(plan_.between(1, 16));
   // Honest clocks differ by less than the tolerance for the time of a block (S7.6).
-  x.wall_offset_ms = plan_.chance(500) ? plan_.between(-10'000, 10'000) : 0;
-  x.forgets_eagerly = plan_.chance(700);
-  return x;
+  traits.wall_offset_ms = plan_.chance(500) ? plan_.between(-10'000, 10'000) : 0;
+  traits.forgets_eagerly = plan_.chance(700);
+  return traits;
 }
 
 /// Chooses the faulty nodes and their strategies, and creates the processes. A twin has two.
@@ -294,13 +294,13 @@ void world::step() {
   ++outcome_.events;
   fold(static_cast<std::uint64_t>(now_us_) << 4 ^ due.content.index());
   auto* to = due.to;
-  std::visit(overload{[&](incoming& x) {
+  std::visit(overload{[&](incoming& arrived) {
                         if (!to->honest()) {
-                          auto& enemy = era_of(x.epoch).enemy;
-                          enemy.incoming(x.sender, to->node(), x.packet);
-                          x.packet = enemy.tamper(to->node(), x.packet);
+                          auto& enemy = era_of(arrived.epoch).enemy;
+                          enemy.incoming(arrived.sender, to->node(), arrived.packet);
+                          arrived.packet = enemy.tamper(to->node(), arrived.packet);
                         }
-                        to->receive(x.sender, x.packet, x.epoch);
+                        to->receive(arrived.sender, arrived.packet, arrived.epoch);
                       },
                       [&](agreement_event& x) { to->happen(std::move(x)); },
                       [&](lanes_event& x) { to->happen(std::move(x)); },

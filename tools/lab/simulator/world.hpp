@@ -140,12 +140,12 @@ private:
   bool is_faulty(node_index node) const {
     return !checker_.is_honest(node) || amnesiacs_.contains(node);
   }
-  bool tolerates(const model_members& all, const member_change& x) const;
-  bool hides_closing(era& in, node_index to, const wire_message& x);
+  bool tolerates(const model_members& all, const member_change& change) const;
+  bool hides_closing(era& in, node_index to, const wire_message& message);
   void plan_changes();
   void change_members();
   member_change choose_change();
-  void decide(member_change x);
+  void decide(member_change change);
   void submit_decision(int attempt);
   void switch_off_when_safe(process& process);
   void work_until_crash();
