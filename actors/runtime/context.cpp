@@ -235,7 +235,10 @@ introspection::checkpoint_report context::checkpoints() const {
 
 int context::unconverted_stores(mesh_version version) const {
   const auto due = storage::released_formats().of(version);
-  return (ledger->format() < due) + (batches->format() < due) + (votes->format() < due);
+  int count = 0;
+  for (const auto format : {ledger->format(), batches->format(), votes->format()})
+    if (format < due) ++count;
+  return count;
 }
 
 introspection::upgrade_report context::upgrade() const {

@@ -104,7 +104,7 @@ public:
 
   /// Any thread, before the message is in the mailbox.
   void arrived(passage passage) {
-    if (passage != passage::direct) waiting_[passage == passage::urgent].arrived();
+    if (passage != passage::direct) queue_of(passage).arrived();
   }
   /// The actor's thread. `name` is called only for a new kind.
   template <class Name>
@@ -124,7 +124,7 @@ public:
     if (passage == passage::direct)
       bump(direct_, std::uint64_t{1});
     else
-      waiting_[passage == passage::urgent].handled();
+      queue_of(passage).handled();
     since_ns_.store(0, std::memory_order_relaxed);
   }
   /// The message went back into the mailbox.
@@ -169,6 +169,8 @@ private:
     std::array<std::atomic<std::uint64_t>, latency_buckets> buckets{};
   };
   static constexpr std::size_t max_kinds = 48;
+
+  arrivals& queue_of(passage way) { return waiting_[way == passage::urgent ? 1 : 0]; }
 
   /// Only one thread writes, so no atomic read-modify-write is needed.
   template <class T>

@@ -161,9 +161,9 @@ private:
     const bool is_hosted = !added.hosted_party.empty();
     std::ptrdiff_t of_kind = 0, of_owner = 0;
     for (const auto& [key, sync] : all_) {
-      of_kind += sync.hosted_party.empty() != is_hosted;
-      of_owner +=
-          is_hosted ? sync.hosted_party == added.hosted_party : sync.account == added.account;
+      if (sync.hosted_party.empty() == added.hosted_party.empty()) ++of_kind;
+      if (is_hosted ? sync.hosted_party == added.hosted_party : sync.account == added.account)
+        ++of_owner;
     }
     return of_kind < (is_hosted ? max_hosted_syncs : max_syncs) && of_owner < max_per_account;
   }

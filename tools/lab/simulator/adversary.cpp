@@ -422,7 +422,7 @@ void adversary::learn(const vote& ballot) {
   if (!collected.emplace(ballot.signer, ballot.signed_by).second) return;
   std::size_t reachable = collected.size();
   for (const auto& each : members_)
-    reachable += home_.nodes.votes(each.first) && !collected.contains(each.first);
+    if (home_.nodes.votes(each.first) && !collected.contains(each.first)) ++reachable;
   if (reachable < home_.nodes.quorum()) return;
   for (const auto& [node, each] : members_)
     if (home_.nodes.votes(node))

@@ -107,7 +107,7 @@ void world::begin_era(const model_disk& at) {
   std::size_t old_keys = 0;
   for (node_index i = 0; i < size_; ++i) {
     const auto *was = before.voters.find(i), *is = now.voters.find(i);
-    old_keys += was && is && was->vote_key == is->vote_key;
+    if (was && is && was->vote_key == is->vote_key) ++old_keys;
     if (is && !was) count(situation::voter_added);
     if (is && !was && !by_node_[i].front()->disk().has_key(i, now.voters))
       count(situation::unready_voter);
@@ -177,9 +177,9 @@ bool world::tolerates(const model_members& all, const member_change& change) con
     if (i == change.node && change.kind == change_kind::remove) continue;
     if (all.is(i, node_role::voter)) {
       ++staying;
-      faulty += is_faulty(i) || !by_node_[i].front()->disk().has_key(i);
+      if (is_faulty(i) || !by_node_[i].front()->disk().has_key(i)) ++faulty;
     } else if (i == change.node || all.is(i, node_role::candidate)) {
-      joining += is_faulty(i);
+      if (is_faulty(i)) ++joining;
     }
   }
   return staying >= 4 && staying + joining > 3 * (faulty + joining);
