@@ -267,7 +267,7 @@ node_status context::status() const {
   node_status status;
   status.node = config.node;
   status.operations_by_outcome = reported.operations_by_outcome;
-  if (local_member) status.tier = to_string(static_cast<configs::tier>(local_member->at));
+  if (local_member) status.tier = to_string(local_member->at);
   status.role = to_string(local_member ? local_member->role : contracts::node_role::invited);
   status.epoch = nodes.epoch;
   status.version = this_release().name;
@@ -350,16 +350,29 @@ node_status context::status() const {
   return status;
 }
 
+static contracts::tier tier_of(configs::tier configured) {
+  switch (configured) {
+  case configs::tier::level1:
+    return contracts::tier::level1;
+  case configs::tier::level2:
+    return contracts::tier::level2;
+  case configs::tier::level3:
+    return contracts::tier::level3;
+  case configs::tier::service:
+    break;
+  }
+  return contracts::tier::service;
+}
+
 static result<contract_executor::machine> make_executor(const configs::genesis& mesh) {
   contract_executor::genesis_facts facts;
   facts.chain = mesh.chain;
   for (const auto& each : mesh.nodes)
-    facts.mesh.parties.push_back({.name = each.name,
-                                  .at = static_cast<contracts::tier>(each.tier),
-                                  .link_key = each.link_key});
+    facts.mesh.parties.push_back(
+        {.name = each.name, .at = tier_of(each.tier), .link_key = each.link_key});
   for (const auto& each : mesh.parties) {
     facts.mesh.parties.push_back({.name = each.name,
-                                  .at = static_cast<contracts::tier>(each.tier),
+                                  .at = tier_of(each.tier),
                                   .role = contracts::node_role::none,
                                   .host = mesh.index_of(each.host),
                                   .key = each.key});
