@@ -5,9 +5,9 @@
 //
 // `handle` has two steps. First `on` or `read` checks the event, and records what it says in
 // `views_`, `blocks_` and `peers_`. Then `advance` tries the rules (`try_notarize` and so on)
-// until none applies. The rules read only this state, so messages can arrive in any order. A
-// proposal that comes before its parent stays in its view, and is examined again after each
-// event.
+// until none applies. The rules read only this state, so votes and blocks can arrive in any
+// order. A proposal that comes before its parent stays in its view, and is examined again after
+// each event.
 //
 // A block passes these stages:
 // - held: it is in `blocks_`. That alone does not mean that it is valid.

@@ -5,7 +5,7 @@
 
 namespace tallymesh::simulation {
 
-/// At a random moment, some honest voters are restored from backups of different ages, and some
+/// At a random time, some honest voters are restored from backups of different ages, and some
 /// are absent.
 void world::plan_recovery() {
   const auto when_us = plan_.between(0, heal_us_ * 9 / 10);
