@@ -33,6 +33,8 @@ introspection::mempool_report describe(const actor_state& state) {
 }
 using self_ptr = introspector::inspected_actor<actor_state>*;
 
+/// Reads what a new machine starts from. It also replaces the batches of earlier epochs in the
+/// store (S25), in one transaction, so that a crash cannot lose their operations.
 recovered load(const actor_state& state, const settings& configuration) {
   const auto& context = *state.context;
   auto& store = *context.batches;
@@ -128,7 +130,8 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context,
   node::prepare_for_wiring(self);
   const auto make_machine = [](actor_state& state) {
     const auto chosen = machine_settings(*state.context, *state.epoch);
-    // S16.5: a node that catches up may have been in this epoch before.
+    // S16.5: a node that catches up may have been in this epoch before it lost data. Then peers
+    // have batches of it that its disk lacks, so each new epoch begins in doubt.
     if (state.machine) state.lasting->own_lane_in_doubt = true;
     machine next(chosen, load(state, chosen));
     if (state.machine) next.take_over(std::move(*state.machine));

@@ -1,5 +1,12 @@
 // The mempool actor. It runs the mempool machine and carries out its effects. Owned by the
 // supervisor; runs on its own thread, because it waits for the disk.
+//
+// The protocol is explained in machines/mempool/machine.hpp. The actor adds group commit: it
+// collects effects, stores all their batches with one sync, and only then sends messages and
+// answers clients (S15). If an answer left first and the power failed, a client would hold an
+// "accepted" for an operation that no disk has.
+//
+// At each new epoch it replaces the machine. If the batch store fails, it ends the process.
 #pragma once
 
 #include "actors/runtime/context.hpp"

@@ -1,6 +1,15 @@
 // Gets the operations of a node without a lane onto the chain (S31). One forwarded batch is
 // under way at a time, so operations keep their order. It has no effects of its own: the
 // mempool machine sends what `run` returns.
+//
+// An observer, or a voter without its vote key, cannot sign batches. It signs a group of
+// operations with its link key instead, and asks a voter to put this forwarded batch into its
+// lane. The courier is idle, or busy with one such batch. It sends the batch to one voter after
+// the other until it finds it unchanged in a final batch, or until the machine gives up.
+//
+// Clients get no answer before that, because the voter may be faulty. If we trusted its word,
+// it could drop the operations after their clients had been told that they are accepted.
+// Sending them to several voters does no harm: each id is executed only once.
 #pragma once
 
 #include "actors/machines/mempool/fetcher.hpp"
@@ -10,15 +19,15 @@ namespace tallymesh::mempool {
 
 class courier {
 public:
-  /// Of the operations in a forwarded batch. A faulty node can send one to each voter at once.
-  /// A voter has its own lane unless it has lost its key, so it needs only small forwarded
-  /// batches.
+  /// The highest weight (S32.1) of the operations in a forwarded batch. It is limited because a
+  /// faulty node can send one to each voter at once. A voter has its own lane unless it has
+  /// lost its key, so it needs only small forwarded batches.
   static std::size_t max_weight(const validator_set& nodes, node_index sender) {
     return nodes.votes(sender) ? 256 : 2048;
   }
   static constexpr std::int64_t first_retry_ms = 1000, patience_ms = 30'000;
 
-  /// Nodes start at different voters.
+  /// `self` selects the first voter, so that different nodes use different voters.
   explicit courier(node_index self) : turn_(self) {}
 
   /// `signed_digest`: what the origin signature of `forwarded` signs. `answers` wait until the
@@ -28,9 +37,10 @@ public:
   bool is_busy() const { return !forwarded_.empty(); }
   std::size_t size() const { return forwarded_.size(); }
 
-  /// Looks for the forwarded batch in a batch.
+  /// Called for each batch that this node stores. Notes it if it has the forwarded batch.
   void stored(const sealed_batch& x, const digest& chain);
-  /// Called before `lane` moves its final tip to `to`.
+  /// Ends the delivery if `to` makes a noted batch final. Call it before `lane` moves its final
+  /// tip to `to`, because the lane then forgets which batches led there.
   void finalized(const lane& lane, const lane_tip& to);
   /// Batches that are not final are void now.
   void epoch_began();
@@ -45,7 +55,7 @@ public:
   }
   /// Clients are told to try again. The forwarded batch may still be executed.
   void give_up();
-  /// None while the forwarded batch is under way.
+  /// The answers for the clients; none while the forwarded batch is under way.
   std::vector<admitted> take_answers();
 
 private:

@@ -41,7 +41,8 @@ void fetcher::peer_down(node_index peer, std::int64_t now_ms) {
     if (each.to == peer && each.due_ms != never) each.due_ms = now_ms;
 }
 
-/// A peer that has announced another batch with the same number does not have the missing one.
+/// Revives the requests that this peer can probably answer: for `x` and for lower numbers. Not
+/// those for another batch with the number of `x`, because the peer is on the other branch.
 void fetcher::announced(node_index peer, const lane_tip& x, std::int64_t now_ms) {
   if (!should_retry(lanes_[x.lane].peers[peer], now_ms)) return;
   const auto end = requests_.lower_bound({x.lane, x.seq, {}});
@@ -55,8 +56,9 @@ void fetcher::resume_all(std::int64_t now_ms) {
     each.resume(now_ms);
 }
 
-/// A faulty peer can repeat a false announcement for free. So announcements that were not
-/// followed by batches cause requests more and more rarely, but never stop to.
+/// Gives the peer another chance, unless it has had one lately. A faulty peer can repeat a
+/// false announcement for free, so the pause between two chances grows. It has a limit, because
+/// the peer may be honest and only slow.
 bool fetcher::should_retry(reliability& peer, std::int64_t now_ms) const {
   if (now_ms < peer.ignored_until_ms) return false;
   peer.failures = 0;
@@ -82,6 +84,8 @@ const fetcher::request* fetcher::find(const lane_tip& newest) const {
 
 // --- what is missing
 
+/// Adds the gaps of the cuts that consensus waits for. For a proposal, batches that are
+/// buffered with their bodies are not requested again, so the request begins below them.
 void fetcher::add_for_cuts(const view& now, needs& out) {
   for (const auto& gap : now.gaps) {
     auto newest = gap.newest;
@@ -100,6 +104,8 @@ void fetcher::add_for_cuts(const view& now, needs& out) {
   }
 }
 
+/// Adds what keeps the first buffered batch from being stored: the batches before it, or its
+/// own body. Nothing while the lane has no room, because what arrives could not be stored.
 void fetcher::add_for_buffered(const lane& lane, needs& out) {
   if (lane.buffered.empty() || lane.is_throttled()) return;
   const auto tip = lane.tip();
@@ -128,6 +134,8 @@ fetcher::needs fetcher::missing_batches(const view& now) const {
   for (const auto& lane : now.lanes)
     add_for_buffered(lane, out);
   if (!options_.nodes.votes(options_.self)) return out;
+  // Our own lane has a stored batch above a gap, and this node creates no batch until the gap
+  // is closed. So these batches are requested like certified ones, without giving up.
   const auto& own = now.lanes[options_.self];
   if (own.tip().seq < own.highest_stored && !own.off_chain.empty())
     out.try_emplace(parent_of(own.off_chain.begin()->second.front()),
@@ -217,8 +225,9 @@ std::optional<node_index> fetcher::choose_peer(const view& now, const lane_tip& 
   return std::nullopt;
 }
 
-/// The owner's own message is probably on its way. A request that is too early would transfer
-/// the batch twice.
+/// When to send a new request. If the owner is connected, its own message is probably on its
+/// way, and a request would transfer the batch twice. So we wait a little, unless the next
+/// batch is stored already, or the wait for an announced batch is in `earliest_ms`.
 std::int64_t fetcher::first_due(const view& now, const lane_tip& newest,
                                 const need& why) const {
   const auto& off_chain = now.lanes[newest.lane].off_chain;
@@ -231,6 +240,8 @@ std::int64_t fetcher::first_due(const view& now, const lane_tip& newest,
   return std::max(why.earliest_ms, now.now_ms + (may_arrive ? options_.retry_ms / 10 : 0));
 }
 
+/// Ends the requests for announced batches that have timed out, and counts them against their
+/// peers. `choose_announced` then goes on with the next peer.
 void fetcher::count_failures(std::int64_t now_ms) {
   for (auto& each : lanes_) {
     if (!each.requested) continue;

@@ -1,5 +1,23 @@
 // Decides which missing batches to request from which peer, and when (S1). It has no effects of
 // its own: the mempool machine sends the requests that `run` returns.
+//
+// Normally the owner of a lane sends each batch to all. But links fail, and a faulty owner can
+// leave nodes out. A batch is then missed for one of these reasons:
+// - A certified block names it. Honest nodes have it, so the requests never end while it is
+//   needed.
+// - A proposal names it, or a buffered batch descends from it. It may not exist at all, so the
+//   request is given up after about two rounds through the voters.
+// - A peer has announced it. Only such a peer is asked, with one request at a time for each
+//   lane.
+//
+// `run` derives what is missing anew from the lanes and cuts each time. `requests_` only keeps
+// the progress of each request, and an entry disappears when its batch is no longer missing. A
+// request is planned (not sent yet), unanswered, or given up. A peer that comes up or announces
+// the batch revives one that was given up.
+//
+// Announcements cost nothing. Without limits, a faulty peer could announce batches that do not
+// exist, and keep the one request of each lane busy while an honest peer has the real ones. So
+// peers take turns, and one that does not deliver is ignored for longer and longer.
 #pragma once
 
 #include "actors/machines/mempool/lane.hpp"
@@ -85,6 +103,7 @@ public:
   std::int64_t next_ms(std::int64_t now_ms) const;
 
 private:
+  /// Why a batch, and those before it down to `after_seq`, is missing in this run.
   struct need {
     std::uint64_t after_seq = 0;
     bool certified = false;

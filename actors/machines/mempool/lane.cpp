@@ -153,7 +153,8 @@ void lane::buffer(const batch_ptr& x) {
   buffered_bytes += place.header.size_bytes;
 }
 
-/// The last one is needed last. Its header stays, so that it can be fetched again.
+/// Frees memory. It drops the body with the highest number, because that one is needed last.
+/// The header stays, so that the batch can be fetched again. Some batch must have a body.
 void lane::drop_last_body() {
   const auto last = std::find_if(buffered.rbegin(), buffered.rend(),
                                  [](const auto& each) { return each.second.body != nullptr; });
@@ -171,7 +172,8 @@ void lane::drop_buffered(std::uint64_t through_seq) {
 
 // --- the chain and its branches
 
-/// If several stored batches follow the tip, the one with the longest stored branch.
+/// The batch in `off_chain` whose parent is the tip. If a fork has left several, the one with
+/// the longest stored branch.
 std::optional<batch_header> lane::next_off_chain() const {
   const auto last = tip();
   const auto place = off_chain.find(last.seq + 1);
@@ -228,6 +230,7 @@ void lane::prune_off_chain() {
   std::erase_if(off_chain, [](const auto& place) { return place.second.empty(); });
 }
 
+/// Adds the next batch to `chain`, if it is here. A stored one comes before a buffered one.
 bool lane::extend_once(batches& to_persist) {
   if (const auto next = next_off_chain()) {
     take_off_chain(next->tip);
@@ -257,6 +260,8 @@ void lane::extend(batches& to_persist) {
   drop_buffered(tip().seq);
 }
 
+/// Moves the batches above `to_seq` from `chain` to `off_chain`. Peers have announced them and
+/// not the batches that will replace them, so their support ends at `to_seq`, too.
 void lane::cut_back(std::uint64_t to_seq) {
   while (!chain.empty() && chain.back().tip.seq > to_seq) {
     off_chain[chain.back().tip.seq].push_back(chain.back());
@@ -325,6 +330,8 @@ void lane::add_claim(node_index peer, const lane_tip& x) {
   if (in_window(x.seq)) highest_claim = std::max(highest_claim, x.seq);
 }
 
+/// A peer that is always a little ahead would never count if we kept only its latest tip. So we
+/// keep several. The lowest ones stay when the list is full, because we reach those first.
 void lane::add_ahead(node_index peer, const lane_tip& x) {
   auto& ahead = peers[peer].ahead;
   if (!ahead.empty() && ahead.back() == x) return;
@@ -342,6 +349,8 @@ void lane::add_support(node_index peer, const lane_tip& x) {
   availability_changed = true;
 }
 
+/// First counts the announcements in `ahead` that our chain has reached since. Then each voter
+/// supports the chain up to some number, and the highest number with a quorum is available.
 void lane::update_available(node_index self, const validator_set& nodes) {
   const auto last = tip();
   std::vector<std::uint64_t> supports;

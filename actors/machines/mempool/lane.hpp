@@ -1,5 +1,22 @@
 // One lane as this node knows it: stored batches, forks, and what peers have announced (S1).
 // A plain data structure without clock or effects. The mempool machine has one for each node.
+//
+// The batches of an honest owner form one chain, but they can arrive in any order, and a faulty
+// owner can sign two with the same number. So a batch above the final tip is in one of these:
+// - `chain`: on disk, and linked by parent digests to `final_tip`. Only these are announced.
+// - `off_chain`: on disk, but on another branch, or without its parent.
+// - `buffered`: in memory, until its parent arrives or the lane has room. One for each number.
+//
+// Invariants: `chain` has the numbers from final_tip.seq + 1 on without a gap, and each batch
+// names the one before as its parent. `buffered_bytes` is the size of the buffered bodies.
+// After `update_available`, `available` is the final tip, or a batch of `chain` below the first
+// fork.
+//
+// Suppose that a faulty owner sends batch 5a to one half of the mesh and 5b to the other.
+// Neither gets a quorum, and each half would wait for ever for its own to be ordered. So the
+// lane offers and announces nothing from a known fork on. But a leader may have proposed 5b
+// before anyone knew. If a quorum certifies that block, the nodes with 5a must execute 5b as
+// well: they store it off the chain, and `follow` then exchanges the branches.
 #pragma once
 
 #include "messages/protocol/wire.hpp"
@@ -24,8 +41,10 @@ struct lane {
   /// How much `chain` may hold of batches without a certificate (S32).
   struct capacity {
     std::size_t max_weight = SIZE_MAX, max_bytes = SIZE_MAX;
-    /// By the round trip time, and by the owner's backlog and budget. Nodes can disagree on
-    /// these for long, so they do not apply to batches that `witnesses` peers have stored.
+    /// The limits above are fixed. These depend on the round trip time, and on the owner's
+    /// backlog and budget, so honest nodes can disagree on them for long. A batch that some
+    /// have stored and others refuse would make views fail. So these limits do not apply to a
+    /// batch that `witnesses` peers have announced (S32.3).
     std::size_t window_weight = SIZE_MAX, window_bytes = SIZE_MAX;
     std::size_t batches = SIZE_MAX, budget_bytes = SIZE_MAX, witnesses = 1;
   };
@@ -80,7 +99,7 @@ struct lane {
   /// S1: a quorum certified `x`, so it is stored even if it forks the lane or its parent is
   /// missing.
   void store_certified(const batch_ptr& x, batches& to_persist);
-  /// Stored before this start.
+  /// Adds a batch that was on disk at the start. Call `extend` and `recover_forks` afterwards.
   void recover(const batch_header& x);
   /// S1: forks that are on disk are known again after a restart.
   void recover_forks();
@@ -90,17 +109,20 @@ struct lane {
   void drop_buffered(std::uint64_t through_seq);
   /// Extends `chain` by all stored and buffered batches that link.
   void extend(batches& to_persist);
-  /// S1: a certificate selected the branch of `target`, so `chain` must contain it.
+  /// S1: a certificate has selected the branch of `target`, so `chain` switches to this branch.
+  /// If batches of it are missing, `extend` tries again when they have arrived.
   void follow(const lane_tip& target, batches& to_persist);
+  /// Moves the final tip to `to`, which need not be stored here. Forgets all batches up to its
+  /// number, and stored ones that are known not to descend from it.
   void finalize(const lane_tip& to, batches& to_persist);
   /// False if this fork is known.
   bool add_fork(const evidence& evidence);
 
   /// A peer has announced `x`.
   void add_claim(node_index peer, const lane_tip& x);
-  /// It is above the tip.
+  /// Remembers a peer's announcement that is above our tip, so that it counts once we have `x`.
   void add_ahead(node_index peer, const lane_tip& x);
-  /// It is in `chain`.
+  /// Counts a peer's announcement of a batch in `chain` towards its availability.
   void add_support(node_index peer, const lane_tip& x);
   /// S1: a tip is available when a quorum, including this node, has announced a chain with it.
   void update_available(node_index self, const validator_set& nodes);

@@ -8,22 +8,24 @@ namespace {
 
 /// Encoded size of a batch without its operations, rounded up.
 constexpr std::size_t batch_overhead_bytes = 64;
-/// In one answer; a frame limits their size.
+/// The most batches that we accept in one answer. The frame limits their size.
 constexpr std::size_t batches_per_answer = 1024;
-// For one peer in one rate window.
+// What one peer can make us do. All but `batches_per_request` apply to one `rate_window`.
 constexpr std::size_t served_requests = 64;
 constexpr std::uint64_t served_batches = 1024;
 constexpr std::uint64_t batches_per_request = 256;
 constexpr std::size_t tolerated_bad_signatures = 8;
 /// A forwarded batch with so many operations is worth a batch of its own.
 constexpr std::size_t large_forwarded_batch = 256;
-/// S6.5: so much fits into every window, and is sent about as fast as a proposal.
+/// S6.5: a leader may propose this much of a lane before a quorum has announced it. It fits
+/// into every window, and reaches the voters about as fast as the proposal does.
 constexpr std::size_t max_early_bytes = 64 * 1024;
 /// While nothing changes, announcements are repeated up to this many times more slowly.
 constexpr std::int64_t slowest_announcements = 4;
 /// Each batch causes n² announcements, so a large mesh pauses between them.
 constexpr std::int64_t voters_per_paused_ms = 6;
 
+/// True if `cut` has one well-formed tip for each lane, in the order of the lanes.
 bool full_cut(const std::vector<lane_tip>& cut, std::size_t lanes) {
   if (cut.size() != lanes) return false;
   for (std::size_t i = 0; i < lanes; ++i)
@@ -31,7 +33,7 @@ bool full_cut(const std::vector<lane_tip>& cut, std::size_t lanes) {
   return true;
 }
 
-/// Every batch must fit into a message and into a block.
+/// Lowers the size limits of batches until every batch fits into a message and into a block.
 settings with_possible_batches(settings x) {
   TALLYMESH_INVARIANT(x.batch_bytes > 0 && x.lane_window > 0 && x.lane_operations > 0
                       && x.block_batches > 0 && x.block_payload_bytes > batch_overhead_bytes);
@@ -43,7 +45,8 @@ settings with_possible_batches(settings x) {
   return x;
 }
 
-/// Any operation may have to begin a forwarded batch later.
+/// The size limit of one operation. It leaves room for an origin signature, because this node
+/// can lose its lane while the operation is queued, and then has to forward it (S31).
 std::size_t max_submitted_bytes(const settings& x) {
   return std::min(x.batch_bytes, std::min(limits::max_operation_bytes, x.forwarded_batch_bytes)
                                      - origin_mark_bytes - origin_signature_bytes);
@@ -60,7 +63,8 @@ void_batches replace_void_batches(recovered& recovered, const settings& configur
   void_batches out;
   for (const auto& each : recovered.stored)
     if (is_void(each)) out.removed.push_back(each.tip);
-  // Those of later epochs are there if the ledger is an older copy than the batch store.
+  // The store can also have batches of later epochs, if the ledger is an older copy than the
+  // batch store. They stay on disk, but the machine of this epoch must not see them.
   std::erase_if(recovered.stored,
                 [&](const auto& x) { return x.epoch != configuration.nodes.epoch; }); // S25.1
   if (recovered.own_lane == lane_trust::lost || !configuration.nodes.votes(self)) return out;
@@ -116,11 +120,12 @@ void machine::take_over(machine&& old) {
   submitted_ = std::move(old.submitted_);
   courier_ = std::move(old.courier_);
   courier_.epoch_began();
-  // S30.6: no voter had a lane, so each could wait for another one to carry its forwarded
-  // batch.
+  // S30.6: before a recovery no voter had a lane, so each may still be forwarding a batch. A
+  // node creates no batch while its courier is busy, so all could wait for each other.
   if (settings_.follows_recovery) courier_.give_up();
-  // Resealed batches can have other numbers. If a client repeats one of their operations, it is
-  // ordered twice and executed once.
+  // `submitted_` knows own batches by number, and resealed batches can have other numbers. So
+  // it forgets them all. If a client now repeats one of their operations, it is ordered twice,
+  // but executed only once.
   submitted_.finalize(UINT64_MAX);
   for (auto& each : peers_)
     each.is_behind = true;
@@ -129,6 +134,8 @@ void machine::take_over(machine&& old) {
   submitted_.refuse_queued(admission::retired);
 }
 
+/// The handler of an event mostly just records what has happened. The steps after it then do
+/// whatever has become due, whichever event it was. So an alarm needs no handler of its own.
 std::vector<effect> machine::handle(event happened) {
   now_ms_ = happened.at.monotonic_ms;
   quotas_.set_time(happened.at.wall_ms);
@@ -163,7 +170,8 @@ void machine::on(const started&) {
   if (has_lane()) told_ms_[settings_.keys.self] = now_ms_ + long_pause_ms();
 }
 
-/// False if no peer can have this number.
+/// Grows the tables that are indexed by peer: members without a lane in this epoch can have
+/// higher numbers than all voters. False if no peer can have this number.
 bool machine::make_room_for(node_index peer) {
   if (peer >= limits::max_members || peer == settings_.keys.self) return false;
   peers_.resize(std::max<std::size_t>(peers_.size(), peer + 1));
@@ -171,6 +179,9 @@ bool machine::make_room_for(node_index peer) {
   return true;
 }
 
+/// Drops what the sender may not tell us. Only voters of this epoch take part in the exchange
+/// of lanes (S26.1). Any member, in any epoch, may request batches, answer such requests, or
+/// forward its operations.
 void machine::on(const received& x) {
   const bool votes = settings_.nodes.votes(x.sender),
              same_epoch = x.epoch == settings_.nodes.epoch;
@@ -180,6 +191,8 @@ void machine::on(const received& x) {
   }
   if (settings_.retired && !std::holds_alternative<fetch_batches>(x.message)) return; // S28.3
   if (votes) up_[x.sender] = true;
+  // A voter in another epoch has dropped our announcements. So we repeat them when its first
+  // message of this epoch arrives.
   if (votes && std::exchange(peers_[x.sender].is_behind, !same_epoch) && same_epoch)
     greet(x.sender); // S26.4
   if ((votes && same_epoch) || is_about_history(x.message) || x.message.index() == carry_kind)
@@ -195,6 +208,7 @@ void machine::on(const peer_up& x) {
   fetcher_.peer_up(x.peer, now_ms_);
 }
 
+/// Tells a voter how far this node has stored each lane, because it may have missed that.
 void machine::greet(node_index index) {
   if (!settings_.nodes.votes(settings_.keys.self)) return;
   // It may have restarted and forgotten the evidence that it was sent.
@@ -203,7 +217,8 @@ void machine::greet(node_index index) {
     peer.evidence_sent_ms.reset();
     peer.branch_sent_ms.reset();
   }
-  // A peer that has no batch of this node's lane does not mention the lane.
+  // If the peer has no batch of our lane, its announcements may never name the lane. After this
+  // time, we take its silence for "none" (S16.5).
   told_ms_[index] = now_ms_ + long_pause_ms();
   auto have = all_tips();
   // S16.5: it may have lost its own batches, and waits until it knows what its peers have.
@@ -227,7 +242,7 @@ void machine::on(const alarm_rang&) { alarm_ms_.reset(); }
 
 // --- own lane
 
-/// Also batches of an earlier process.
+/// What this node's batches hold that are not final, including batches from before a restart.
 amount machine::in_own_lane() const {
   amount out;
   if (!has_lane()) return out;
@@ -252,14 +267,16 @@ void machine::on(operations_submitted& x) {
     out_.emplace_back(admitted{x.ticket, std::vector(x.operations.size(), admission::forked)});
 }
 
-/// A batch is created while half of the window is free (S32.1), so a forwarded batch needs no
-/// more.
+/// A forwarded batch cannot be split, so it must fit into the lane whenever the voter creates a
+/// batch. The voter does that only while half of its window is free (S32.1). So a forwarded
+/// batch may weigh half a window.
 forwarded_batch_limits machine::forwarded_batch_limits_of(node_index sender) const {
   return {std::min(courier::max_weight(settings_.nodes, sender), settings_.window_weight / 2),
           settings_.forwarded_batch_bytes};
 }
 
-/// S31.3. The link has authenticated the sender; the executor verifies the origin signature.
+/// S31.3: a node without a lane asks us to put its operations into ours. It may send only its
+/// own, and the link has authenticated it. The executor verifies the origin signature later.
 void machine::read(node_index sender, const carry_request& x) {
   const auto forwarded = forwarded_batch_at(x.operations, 0);
   const bool is_one_forwarded_batch =
@@ -270,7 +287,8 @@ void machine::read(node_index sender, const carry_request& x) {
     ++dropped_;
 }
 
-/// S31.2.
+/// S31.2: on a node without a lane, hands the queued operations to the courier, one forwarded
+/// batch at a time. Clients get their answers when the courier has finished or given up.
 void machine::send_forwarded_batches() {
   const auto answer = [this](std::vector<admitted> all) {
     std::ranges::move(all, std::back_inserter(out_));
@@ -297,6 +315,10 @@ void machine::send_forwarded_batches() {
 
 /// Decides whether this disk has all own batches. Only peers know, and they tell when a link
 /// comes up. Until then no batch is created.
+///
+/// Normally we wait until a quorum has told us, and no peer claims to have more than we do. But
+/// a faulty peer could claim more for ever. So after a timeout it is enough that at most f
+/// peers do. The fetcher has tried to get the claimed batches meanwhile.
 void machine::check_own_lane() {
   if (own_lane_ != lane_trust::unsure) return;
   const auto self = settings_.keys.self;
@@ -315,7 +337,7 @@ void machine::check_own_lane() {
     own_lane_ = lane_trust::known;
 }
 
-/// When `check_own_lane` can have another result although nothing has happened.
+/// The next time at which one of the timeouts in `check_own_lane` ends.
 std::int64_t machine::next_own_lane_check_ms() const {
   const auto self = settings_.keys.self;
   auto next = never;
@@ -355,8 +377,12 @@ bool machine::waits_for_quorum() const {
   return own.tip().seq >= std::max(own.available.seq, own.final_tip.seq) + max_batches;
 }
 
-/// A batch costs every node a signature and a sync, as much as about 30 operations. Most
-/// clients send their next operation when they get a receipt, so a busy node waits for them.
+/// When the queued operations should go into a batch (README.md, "When a batch is made").
+///
+/// Each batch costs every node a signature check and a sync, as much as about 30 operations. So
+/// a busy node waits to collect more, and an idle one does not. Most clients send their next
+/// operation when they get a receipt. So when all own batches are final, the node waits only
+/// until as many operations are queued as were pending before.
 std::int64_t machine::batch_due_ms() const {
   const auto& queued = submitted_.queued();
   if (queued.bytes >= settings_.batch_bytes || queued.operations >= limits::max_batch_operations
@@ -391,7 +417,8 @@ void machine::create_batch() {
 
 // --- batches of all lanes
 
-/// This node's own lane has no limit: peers can only have what it has created before.
+/// Gives a peer's lane the limits that hold now (S32). This node's own lane gets none: the only
+/// batches of it that peers can send are those that this node has created before.
 void machine::set_capacity(lane& lane) {
   const auto owner = lane.final_tip.lane;
   if (owner == settings_.keys.self) return;
@@ -405,7 +432,8 @@ void machine::set_capacity(lane& lane) {
                  settings_.nodes.faulty() + 1u};
 }
 
-/// Time, stored blocks and announcements can each make room.
+/// Stores buffered batches for which there is room now. This runs after every event, because
+/// time, stored blocks and announcements can each make room.
 void machine::store_throttled() {
   for (auto& lane : lanes_) {
     if (lane.buffered.empty()) continue;
@@ -433,7 +461,8 @@ bool machine::verify(node_index sender, const signed_item& x) {
   return good;
 }
 
-/// The signature of a buffered batch was verified before its body was dropped.
+/// The same for a batch. It skips the check for a buffered batch that is fetched again, because
+/// that signature was verified before the body was dropped.
 bool machine::verify(node_index sender, const lane& lane, const batch_ptr& x) {
   const auto waiting = lane.buffered.find(x->content.seq);
   if (waiting != lane.buffered.end() && waiting->second.header.tip == x->tip()
@@ -442,7 +471,8 @@ bool machine::verify(node_index sender, const lane& lane, const batch_ptr& x) {
   return verify(sender, x->as_item());
 }
 
-/// S18. Each forked number is reported once.
+/// S18: passes the evidence of a fork on, once for each forked number. If the lane is our own,
+/// it stops there (S1.6), so clients must take their queued operations to another node.
 void machine::report_fork(lane& lane, const evidence& evidence) {
   if (!lane.add_fork(evidence)) return;
   ++evidence_;
@@ -451,7 +481,7 @@ void machine::report_fork(lane& lane, const evidence& evidence) {
     submitted_.refuse_queued(admission::forked);
 }
 
-/// The signature of `x` is verified.
+/// The caller must have verified the signature of `x`, or else anyone could frame its owner.
 void machine::check_for_fork(lane& lane, const batch_ptr& x) {
   if (const auto* other = lane.rival(x->tip()))
     report_fork(lane, {item_of(*other), x->as_item()});
@@ -557,6 +587,9 @@ void machine::read(node_index sender, const have_message& x) {
   }
 }
 
+/// A peer says that it has stored a lane up to `x`. If that is above our tip, we may have to
+/// fetch it. If it is in our chain, it counts towards availability. Otherwise the lane has
+/// forked.
 void machine::read_claim(node_index sender, const lane_tip& x) {
   auto& lane = lanes_[x.lane];
   lane.add_claim(sender, x);
@@ -592,7 +625,8 @@ void machine::send_other_branch(node_index to, lane& lane, const lane_tip& claim
   if (may_serve(to, branch)) out_.emplace_back(serve_batches{to, branch});
 }
 
-/// S11 W1.
+/// Tells consensus which tips it can order, if they have changed. An idle mesh makes no blocks,
+/// so this is what wakes it (S11 W1).
 void machine::update_work() {
   for (auto& lane : lanes_) {
     if (!std::exchange(lane.availability_changed, false)) continue;
@@ -623,6 +657,9 @@ have_message machine::all_tips() const {
   return have;
 }
 
+/// Sends `have` messages (S1.4). Tips that have moved are announced at once, or after a short
+/// pause in a large mesh. A message can be lost, so all tips are also repeated while any batch
+/// waits to be ordered, and more and more slowly while nothing changes.
 void machine::announce() {
   const bool news = std::exchange(news_, false);
   have_message have;
@@ -651,8 +688,10 @@ void machine::announce() {
 
 // --- cuts
 
-/// S6.5: the stored tip if every voter can be expected to store it, too. Otherwise the
-/// available one.
+/// The highest tip that a leader may propose without waiting for a quorum to announce it
+/// (S6.5). This saves a message delay, but the view fails if the voters do not store the batch.
+/// So it is the stored tip only if the node is idle, the chain is small and not forked, and no
+/// quota can hold it back. Otherwise it is the available tip.
 lane_tip machine::early_tip(const lane& lane) const {
   if (lane.tip() == lane.available || pace_.load_percent > 0) return lane.available;
   std::size_t size = 0;
@@ -664,6 +703,8 @@ lane_tip machine::early_tip(const lane& lane) const {
   return is_unlimited ? lane.tip() : lane.available;
 }
 
+/// Builds the cut for a proposal of this node. The lanes take turns, one batch each, until the
+/// block is full, so that a long lane cannot keep the others out.
 void machine::on(const cut_wanted& event) {
   cut_built answer{event.parent, {}};
   const std::size_t n = settings_.nodes.lanes;
@@ -679,7 +720,8 @@ void machine::on(const cut_wanted& event) {
       open[i] = lanes_[i].links(tips[i]) && last_seq[i] > tips[i].seq;
     const auto& voters = settings_.nodes.voters;
     std::size_t batches = 0, size = 0;
-    // If a limit is reached, another lane comes first in the next block.
+    // The lanes that come first get more if the block fills up. The digest of the parent
+    // selects the first one, so that it differs from block to block.
     const std::size_t first =
         (event.parent.raw[0] + 256u * event.parent.raw[1]) % voters.size();
     for (bool moved = true; moved;) {
@@ -719,6 +761,8 @@ bool machine::is_possible(const batches_wanted& x) const {
   return batches <= settings_.block_batches;
 }
 
+/// Consensus needs all batches between two cuts, to vote for a block or to execute it. The
+/// request waits in `cuts_` until `check_cuts` can answer it.
 void machine::on(const batches_wanted& event) {
   if (!is_possible(event)) {
     out_.emplace_back(batches_invalid{event.block});
@@ -735,7 +779,8 @@ void machine::on(const batches_wanted& event) {
     *known = std::move(next);
     fetcher_.resume_all(now_ms_);
   } else {
-    // Consensus limits the number of certified blocks, but any leader can make proposals.
+    // `cuts_` must be bounded. Consensus limits the number of certified blocks, but any leader
+    // can make proposals. So the oldest proposal has to go.
     if (cuts_.size() >= 4u * settings_.nodes.size + 64) {
       const auto oldest = std::find_if(
           cuts_.begin(), cuts_.end(), [](const auto& each) { return !each.request.certified; });
@@ -746,7 +791,10 @@ void machine::on(const batches_wanted& event) {
   cuts_changed_ = true;
 }
 
-/// Goes from the tip in the cut down to the parent's tip, until a batch is missing.
+/// Follows the parent digests from the lane's tip in the cut down to its tip in the parent's
+/// cut, or to the final tip if that is higher. The cut is invalid if they lead to another
+/// batch. If a batch is missing, the gap is noted for the fetcher. Adds the sizes of the
+/// batches to `size`.
 machine::verdict machine::check_lane(pending_cut& pending, node_index index,
                                      std::size_t& size) {
   auto& lane = lanes_[index];
@@ -780,6 +828,9 @@ machine::verdict machine::check_lane(pending_cut& pending, node_index index,
   return at == stop ? verdict::ready : verdict::invalid;
 }
 
+/// Checks the lanes of a cut that were still incomplete, and the size of the block. A complete
+/// lane is not checked again. If the block is certified, that lane switches to its branch
+/// (S1.7).
 machine::verdict machine::check(pending_cut& pending) {
   pending.gaps.clear();
   std::size_t size = 0;
@@ -854,7 +905,10 @@ void machine::on(const cut_finalized& event) {
   submitted_.finalize(lanes_[settings_.keys.self].final_tip.seq);
   if (in_own_lane().operations >= unfinal) return;
   expected_operations_ = unfinal + submitted_.queued().operations;
-  // The more is queued already, the less there is to gain, and the more operations would wait.
+  // Own operations have become final, so their clients will soon send the next ones, and the
+  // next batch waits for them (`batch_due_ms`). The more is queued already, the less there is
+  // to gain, and the more operations would be delayed. So the wait shrinks with the square of
+  // the share that was in batches.
   const auto max_wait_ms = settings_.regroup_ms * pace_.load_percent / 100;
   expected_until_ms_ =
       now_ms_ + max_wait_ms * unfinal * unfinal / (expected_operations_ * expected_operations_);
@@ -877,7 +931,8 @@ void machine::read(node_index sender, const fetch_batches& x) {
     ++dropped_;
 }
 
-/// Reading and sending batches costs much more than requesting them, so both are limited.
+/// Reading and sending batches costs much more than requesting them, so each peer has a limit
+/// on both requests and batches. Shortens `x` to the newest batches that one answer may have.
 bool machine::may_serve(node_index to, fetch_batches& x) {
   auto& served = peers_[to].served;
   served.restart_if_over(now_ms_);
@@ -889,6 +944,8 @@ bool machine::may_serve(node_index to, fetch_batches& x) {
   return true;
 }
 
+/// Takes consecutive batches of one lane, the newest first. Those of a certified block are
+/// stored at once. The others are buffered, and stored when they link to the chain (S1.3).
 void machine::read(node_index sender, const fetched_batches& message) {
   if (message.batches.empty()) return;
   if (message.batches.size() > batches_per_answer
@@ -936,7 +993,8 @@ void machine::read(node_index sender, const fetched_batches& message) {
   lane.extend(to_persist_);
 }
 
-/// A peer sends these when its lane differs from ours: see `send_other_branch`.
+/// A peer sends batches without a request when its lane differs from ours
+/// (`send_other_branch`). They are never stored, and serve only as evidence of the fork.
 void machine::read_unrequested(node_index sender, lane& lane, const batch_ptr& x) {
   const auto tip = x->tip();
   if (tip.seq <= lane.final_tip.seq || lane.stored(tip) || lane.forks.contains(tip.seq)
@@ -961,6 +1019,7 @@ void machine::fetch_missing() {
 
 // --- time
 
+/// Sets the alarm for the earliest time at which a step of `handle` has work without an event.
 void machine::schedule() {
   auto next =
       std::min({announce_ms_.value_or(never), fetcher_.next_ms(now_ms_), courier_.next_ms()});
@@ -969,7 +1028,7 @@ void machine::schedule() {
   if (may_create_batch()) next = std::min(next, std::max(batch_due_ms(), now_ms_ + 1));
   if (own_lane_ == lane_trust::unsure && submitted_.queued().operations > 0)
     next = std::min(next, next_own_lane_check_ms());
-  // Budgets are refilled all the time.
+  // No event tells when a budget has been refilled, so we poll while something waits for one.
   if (submitted_.has_held() || std::ranges::any_of(lanes_, &lane::is_throttled))
     next = std::min(next, now_ms_ + settings_.announce_ms);
   if (next == never || (alarm_ms_ && *alarm_ms_ <= next)) return;

@@ -2,6 +2,30 @@
 // missing batches. Pure: events in, effects out. The owner (the mempool actor, or the
 // simulator) must carry out the effects in order, because `persist` comes before all effects
 // that depend on it (S15).
+//
+// The mempool spreads operations, so that consensus has to order only small references to them.
+// Each voter puts the operations of its clients into numbered, signed batches, its lane, and
+// sends them to all peers. A block then names the last batch that it includes of each lane, its
+// cut. actors/mempool/README.md lists the events and limits. Each node sees a batch pass
+// through these states:
+// - buffered: in memory only, because batches before it are missing or its lane has no room;
+// - stored: on disk, and announced to the peers;
+// - available: a quorum has announced it, so a leader can expect votes for it;
+// - final: a block in the ledger includes it. The machine then forgets it.
+//
+// Invariants:
+// - A batch is on disk before this node sends it, announces it, or lets consensus vote for it.
+// - This node never signs two batches with the same number in one epoch.
+// - A peer cannot make it store more than the window of a lane (S32), except for batches of a
+//   block that a quorum has certified.
+//
+// The second one needs more than a counter on disk. Suppose that a node sends batch 7, and is
+// then restored from a backup that ends with batch 5. Its next operation would go into another
+// batch 6. Its peers would see a fork and stop the lane. So after a start it first asks them
+// what they have of its lane, and fetches that: see `lane_trust` and `check_own_lane`.
+//
+// A machine serves one epoch. The owner creates another one for the next epoch, and calls
+// `take_over`.
 #pragma once
 
 #include "actors/machines/events.hpp"
@@ -64,13 +88,16 @@ struct recovered {
   std::shared_ptr<const contracts::mesh_facts> mesh = {}; ///< null: default budgets
 };
 
-/// S25: batches of earlier epochs above the final cut.
+/// S25: a batch can be ordered only in its own epoch, so those that are not final when the
+/// epoch ends are void. But this node has told its clients that their operations are accepted.
+/// So it signs the operations of its own void batches again, as batches of the new epoch.
 struct void_batches {
   std::vector<lane_tip> removed;
-  std::vector<batch_ptr> resealed; ///< the operations of this node's own
+  std::vector<batch_ptr> resealed; ///< new batches with the operations of own void ones
 };
-/// Updates `recovered.stored`. The owner must store the result in one transaction before it
-/// creates a machine. `read`: a stored batch.
+/// Finds the void batches in `recovered.stored`, and replaces them there by the resealed ones.
+/// The owner must store the result in one transaction before it creates a machine. `read`
+/// returns a stored batch.
 void_batches replace_void_batches(recovered& recovered, const settings& configuration,
                                   const std::function<batch_ptr(const lane_tip&)>& read);
 
@@ -82,8 +109,8 @@ struct cut_finalized {
   std::vector<node_usage> usage = {}; ///< of the blocks since the last event, oldest first
   std::shared_ptr<const contracts::mesh_facts> mesh = {}; ///< null: unchanged
 };
-/// Votes are missing (S16.4), so this disk is an older copy, and own batches may be missing
-/// too.
+/// Consensus has found that this disk lacks votes of this node (S16.4). So the disk is an older
+/// copy, and may also lack batches of this node. The node gives up its lane (S16.6).
 struct own_lane_doubted {};
 
 /// `received` is about lanes: batch_message, have_message, fetch_batches, fetched_batches,
@@ -256,14 +283,17 @@ private:
   quota_tracker quotas_;
   submissions submitted_;
   courier courier_;
-  /// When an own batch became final: how many operations were pending, and until when to expect
-  /// as many again.
+  /// For `batch_due_ms`: how many operations were pending when an own batch last became final.
+  /// Their clients will probably send as many again, and the next batch waits for them until
+  /// `expected_until_ms_`.
   std::size_t expected_operations_ = 0;
   std::int64_t expected_until_ms_ = 0;
   std::optional<std::int64_t> last_batch_ms_; ///< when this process has created its newest one
   lane_trust own_lane_;
-  /// When each peer has told, or is assumed to have told, which batches of this node's lane it
-  /// has (S16.5). For this node: when a quorum of them is enough.
+  /// By node, the time from which we know what this peer has of our own lane (S16.5); `never`
+  /// while its link is down. A peer that says nothing about the lane counts after a timeout.
+  /// The entry of this node itself is the end of its wait after the start: see
+  /// `check_own_lane`.
   std::vector<std::int64_t> told_ms_;
 
   work_changed work_;        ///< as consensus knows it

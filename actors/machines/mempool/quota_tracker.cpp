@@ -6,12 +6,14 @@ namespace tallymesh::mempool {
 
 namespace {
 
-/// From so many deferred operations or bytes on, a sender adds no more. A node whose operations
-/// are carried has more, and lets no account add to its backlog beyond a quarter of that.
+/// A sender with this many deferred operations or bytes gets no more into the lane. A node
+/// whose operations we carry counts as one sender, with the higher limits. That node in turn
+/// slows its own accounts down from a quarter of these on, so that one account cannot use them
+/// up.
 constexpr std::size_t max_deferred_of_account = 1024, max_deferred_bytes_of_account = 4 << 20;
 constexpr std::size_t max_deferred_of_node = 4096, max_deferred_bytes_of_node = 8 << 20;
 constexpr std::size_t max_queued_behind_deferred = 1024;
-/// In the lane, for a sender that should get only its most urgent operations through.
+/// How many operations a sender may have in the lane while only urgent ones should get through.
 constexpr std::size_t few_operations = 8;
 constexpr std::uint64_t reserve_bytes_under_way = 9
                                                   << 20; ///< a window (S32.1) with its overhead
@@ -45,6 +47,7 @@ void quota_tracker::take_over(quota_tracker&& old) {
   wall_ms_ = old.wall_ms_;
 }
 
+/// Drains the counters that only this node keeps, by the time that has passed.
 void quota_tracker::set_time(std::int64_t wall_ms) {
   const double seconds = (wall_ms - std::exchange(wall_ms_, wall_ms)) / 1000.0;
   if (seconds <= 0) return;
@@ -100,8 +103,8 @@ quota_tracker::room quota_tracker::room_in(node_index lane) const {
   return {backlog_in(lane).reaches(4)                           ? 0
           : own != usage_.end() && !own->second.backlog.empty() ? batches_with_backlog
                                                                 : SIZE_MAX,
-          // What is under way when the budget ends is paid from the reserve, and must spare the
-          // votes.
+          // Batches that are stored when the budget ends are paid from the reserve. They must
+          // not use all of it, because the node needs the rest to vote (S32.2).
           std::min(bytes.room(), reserve_bytes_under_way + bytes.budget_left() / 64)};
 }
 
@@ -140,14 +143,22 @@ admission quota_tracker::admit(const sender& source, std::size_t size_bytes,
       return admission::over_limit;
   }
   if (home == self_) return admission::accepted;
-  // This lane pays for what turns out to be invalid or repeated (S34.2).
+  // The sender belongs to another node. That node pays for valid operations, but this lane pays
+  // for those that turn out to be invalid or repeated (S34.2). So we accept from each node only
+  // as much as our own budget has left.
   auto& sent = foreign_bytes_[home];
   if (sent >= balance.budget_left()) return admission::over_share;
   sent += size_bytes + quotas::receipt_bytes;
   return admission::accepted;
 }
 
-/// Keeps the backlog of this lane below its limit, so that the node can always vote.
+/// Keeps the backlog of this lane below its limit, so that the node can always vote. The fuller
+/// the backlog is, the fewer senders may add to it:
+/// - From a half on, accounts without deferred operations get a few through, and the others
+///   none.
+/// - From three quarters on, only reserved operations get through.
+///
+/// For senders of other nodes, each step comes a quarter earlier.
 std::size_t quota_tracker::max_in_lane(const sender& source) const {
   if (source.reserved) return SIZE_MAX;
   const auto& [name, home] = source.account;

@@ -1,6 +1,17 @@
 // What the mempool knows of budgets and backlogs, and what follows from it: how much of each
 // lane it stores (S32, S34.4), and how much each account of this node may submit. It uses this
 // node's clock, which is safe because it only delays operations. Used by the mempool's machine.
+//
+// The executor enforces the quotas by deferring operations (actors/consensus/QUOTAS.md). But a
+// deferred operation is on the chain already, and uses disk and memory on all nodes. Without
+// this class, one account could order more and more of them, until the backlog of the lane
+// reached its limit. Peers would then store no further batch of this node (S32.2), not even one
+// with a vote. So there are three brakes:
+// - `room_in` limits what this node stores of each lane;
+// - `admit` refuses an operation, and its client tries again later;
+// - `max_in_lane` keeps accepted operations in the queue.
+//
+// All three go by the usage records of stored blocks, so they lag behind what is ordered.
 #pragma once
 
 #include "actors/machines/mempool/admission.hpp"
@@ -39,7 +50,7 @@ public:
   };
   room room_in(node_index lane) const;
 
-  /// In which the operations of this author share turns and limits.
+  /// The account whose turns and limits apply to this operation: see quotas::quota_account.
   account_id quota_account(const operation& operation) const;
   /// Whether an operation of an own account may use the reserve.
   bool is_reserved(const operation& operation) const;
@@ -50,7 +61,8 @@ public:
   };
   /// Accepts an operation of this size, or says why it must come later.
   admission admit(const sender& source, std::size_t size_bytes, const pending& before);
-  /// The same for the account that pays for an own operation, if that is not its author.
+  /// The same for the account that pays for an operation of the node itself, if another one
+  /// does: see quotas::payer_of.
   admission admit_payer(const operation& operation);
   /// How many operations of the sender may be in batches that are not final, or in a forwarded
   /// batch. A forwarded batch of another node is not split, so it can exceed a limit above 0.

@@ -7,7 +7,7 @@
 
 namespace tallymesh::mempool {
 
-/// Without an origin signature.
+/// The weight of an operation (S32.1), not counting an origin signature.
 static std::size_t own_weight_of(const operation& x) {
   return weight_of(rows_in(x), x.author_signature.has_value());
 }
@@ -44,7 +44,8 @@ bool submissions::carry(std::vector<operation> forwarded, const forwarded_batch_
   // Room for two forwarded batches: the sender may learn before this node that the first one is
   // final.
   if (origin.pending.operations >= 2) return false;
-  // It would only take the room of others. Its node sends it again.
+  // The quotas let nothing of this node into the lane now. In the queue, its batch would only
+  // take room from others. The node sends it again anyway.
   if (limits.max_in_lane(origin.id) == 0) return false;
   std::size_t size = 0, weight = 0;
   for (const auto& each : forwarded) {
@@ -55,12 +56,13 @@ bool submissions::carry(std::vector<operation> forwarded, const forwarded_batch_
         || (weight > limit.weight && forwarded.size() > 1)) // a set cannot be split
       return false;
   }
-  // Most of the room stays free for this node's own clients. The offer of a key always fits.
+  // Three quarters of the queue are kept for this node's own clients. A small batch is still
+  // accepted beyond that, so that a node without a vote key can always offer a new one.
   const bool is_crowded = queued_.operations + in_lane.operations > max_.operations / 4
                           || queued_.bytes + in_lane.bytes > max_.bytes / 4;
   if ((is_crowded && origin.pending.bytes + size > 4096) || !has_room(origin, size, in_lane))
     return false;
-  // Quotas add the receipt of one operation.
+  // Each operation will cost a receipt. `admit` adds only one, so we add the others.
   const auto charged = size + (forwarded.size() - 1) * quotas::receipt_bytes;
   if (limits.admit(origin.id, charged, {origin.pending.bytes, origin.queue.size()})
       != admission::accepted)
@@ -77,7 +79,8 @@ submissions::account& submissions::account_of(const sender& id) {
   return at->second;
 }
 
-/// Counting the author's share twice leaves room for others: one account gets at most half.
+/// What the author has pending is in the totals already. Adding it once more means that an
+/// account must leave as much free as it uses, so one alone gets at most half.
 bool submissions::has_room(const account& author, std::size_t size_bytes,
                            const amount& in_lane) const {
   const auto& used = author.pending;
@@ -85,6 +88,8 @@ bool submissions::has_room(const account& author, std::size_t size_bytes,
          && queued_.bytes + in_lane.bytes + used.bytes + size_bytes <= max_.bytes;
 }
 
+/// Decides on one operation, and moves it into the queue if it is accepted. If a copy of it is
+/// still queued, `request` waits for that copy instead.
 admission submissions::admit(operation& operation, unanswered& request, const amount& in_lane,
                              quota_tracker& limits, std::int64_t now_ms) {
   if (operation.erased) return admission::erased;
@@ -110,7 +115,8 @@ admission submissions::admit(operation& operation, unanswered& request, const am
     return limits.admit(author->id, size, {author->pending.bytes, author->queue.size()});
   };
   auto verdict = ask();
-  // S34.4: it passes the other operations of its account only if these cannot go on.
+  // S34.4: a vote must get through even if its account is over its quota. It then goes into a
+  // second queue of the account. Otherwise it stays in the first one, and so keeps its order.
   if (limits.is_reserved(operation)
       && (verdict != admission::accepted || limits.max_in_lane(author->id) == 0)) {
     author = &account_of({author->id.account, true});
@@ -161,7 +167,8 @@ batch_ptr submissions::next_batch(batch empty, std::size_t max_bytes, std::size_
     }
     auto& next = author.queue.front();
     auto& entry = *next.entry;
-    // Its sender chooses the values, of which a batch can have only so many.
+    // Peers decode only a limited number of values in one batch, and another node has chosen
+    // those of a forwarded batch. Each value takes at least a byte, so we limit the bytes.
     if (next.op.carried) max_bytes = std::min(max_bytes, limits::max_decoded_values);
     size += entry.size_bytes;
     weight += weight_of(rows_in(next.op), next.op.signatures());
@@ -173,6 +180,8 @@ batch_ptr submissions::next_batch(batch empty, std::size_t max_bytes, std::size_
     entries.emplace_back(&entry, out.size());
     out.push_back(std::move(next.op));
     std::ranges::move(next.rest, std::back_inserter(out));
+    // A forwarded batch or a set of rows has used one turn for many operations or rows. Its
+    // account makes up for that by skipping turns.
     author.turns_to_skip = next.rest.size() + rows_in(out[entries.back().second]) - 1;
     release(entry);
     remove_next();
@@ -201,7 +210,8 @@ std::vector<operation> submissions::next_forwarded_batch(const forwarded_batch_l
     forget(out.back());
     out.pop_back(); // its own node sends it to another voter
   }
-  // Only now, so that the limit of an account also holds within a forwarded batch.
+  // The operations are forgotten only after the loop. Until then they count as "in the lane",
+  // so the limit of their account also holds within one forwarded batch.
   for (const auto& each : out)
     forget(each);
   return out;
@@ -264,6 +274,7 @@ void submissions::answer(std::uint64_t ticket) {
   unanswered_.erase(at);
 }
 
+/// `x` must be the very object to which its entry points, because ids alone are not unique.
 void submissions::forget(const operation& x) {
   const auto [first, end] = pending_.equal_range(x.id);
   const auto at =

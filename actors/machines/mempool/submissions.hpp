@@ -1,6 +1,20 @@
 // The operations that were submitted at this node and are not final: first queued, then in a
 // batch of its lane. Accounts take turns when a batch is filled, so that an account with a long
 // queue does not delay the others. Not thread-safe; used by the mempool's machine.
+//
+// Without turns, an import of 50,000 rows would fill the next batches, and a colleague who
+// stores one row would wait behind all of them. With turns, that row is in the next batch.
+//
+// An operation is queued, then in a batch, and is forgotten when this batch is final. Its
+// client is answered when all accepted operations of the request have left the queue. Until it
+// is forgotten, a repeated submission is recognised by its id and is not queued again. On a
+// node without a lane, operations leave the queue for the courier, and are forgotten at once.
+//
+// Invariants:
+// - An account with queued operations is in `turns_` or in `held_`, and no other account is.
+// - `queued_` is the sum of all queues.
+// - Each entry of `pending_` points to its operation, in a queue or in `batches_`. So whoever
+//   moves an operation must update this pointer.
 #pragma once
 
 #include <deque>
@@ -19,11 +33,12 @@ struct operations_submitted {
   /// After a temporary refusal, all later ones are refused as `overloaded`.
   bool is_ordered = false;
 };
-/// Follows when all accepted operations are in stored batches.
+/// The answer to `operations_submitted`. It follows when all accepted operations are in stored
+/// batches.
 struct admitted {
   std::uint64_t ticket = 0;
   std::vector<admission> verdicts; ///< one for each operation, in order
-  /// Replaces the verdicts that accept.
+  /// Turns each `accepted` and `known` into `why`.
   void refuse(admission why);
 };
 
@@ -39,7 +54,7 @@ struct amount {
   }
 };
 
-/// S31.2.
+/// How large one forwarded batch may be (S31.2).
 struct forwarded_batch_limits {
   std::size_t weight = 0; ///< of the operations, without the origin signature; see `weight_of`
   std::size_t bytes = 0;  ///< as encoded
@@ -67,7 +82,8 @@ public:
   /// be ready. A forwarded batch that exceeds the limits gets a batch of its own.
   batch_ptr next_batch(batch empty, std::size_t max_bytes, std::size_t max_weight,
                        const credentials& signer);
-  /// Finds out whose operations are ready, and who must wait.
+  /// Applies the present quotas: moves each account with queued operations to `turns_` or
+  /// `held_`.
   void review(const quota_tracker& limits);
   bool has_ready() const { return !turns_.empty(); }
   bool has_held() const { return !held_.empty(); }

@@ -67,11 +67,13 @@ balance::balance(const node_usage& usage, const contracts::mesh_facts& mesh,
     : budget(mesh.bytes_per_day(usage.node)), budget_used(usage.budget_used_bytes),
       reserve_used(usage.reserve_used_bytes), prepaid(usage.prepaid_bytes), mesh_(mesh),
       node_(usage.node), since_ms_(usage.time_ms), time_ms_(std::max(time_ms, usage.time_ms)),
-      // One share stays free for an account that has used nothing yet.
+      // The accounts share the refill equally. One more share is for an account that has used
+      // nothing yet.
       account_bytes_per_day_(budget / (usage.metered_accounts + 1)) {
-  // A lower budget must not block the node for more than a day.
+  // A quorum has lowered the budget. What the node has used of the old one must not block it
+  // for more than a day.
   if (budget < usage.bytes_per_day) budget_used = std::min(budget_used, 2 * budget);
-  // Nor must it be void because the node has saved prepaid bytes.
+  // Nor may the node escape the lower budget by prepaid bytes that it has saved.
   if (budget < usage.bytes_per_day) prepaid = std::min(prepaid, budget);
   auto amount = refill(budget);
   for (auto* used : {&reserve_used, &budget_used}) {
@@ -104,9 +106,11 @@ std::uint64_t balance::room() const {
   return budget_left() + beyond_budget - std::min(beyond_budget, reserve_used);
 }
 
+/// How much is refilled at this rate between the time of the record and that of the balance.
 std::uint64_t balance::refill(std::uint64_t bytes_per_day) const {
   if (since_ms_ == time_ms_) return 0;
-  // Rounding each step would lose the refill of small limits.
+  // A small limit earns less than a byte in a step, which would be rounded to nothing. So we
+  // subtract two totals that are both counted from 1970.
   const auto granted = [&](std::int64_t ms) {
     return __uint128_t{bytes_per_day} * (ms / refill_step_ms) / steps_per_day;
   };

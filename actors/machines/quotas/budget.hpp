@@ -1,5 +1,16 @@
 // The budget of bytes of a node (S34), as the executor charges it and the mempool enforces it.
 // Pure functions; any thread.
+//
+// Every node stores what any node orders. Without a budget, one member could fill the disks of
+// all others with valid operations. So each node has three amounts of bytes:
+// - The budget, which is refilled within a day. Its accounts share it.
+// - The reserve, which pays when the budget is used up, and is refilled first. Only votes,
+//   checkpoints and answers may start then. So a node can still vote for a larger budget.
+// - Prepaid bytes, which others have paid for the answers that they ask of this node (S34.5).
+//
+// The cost of an operation is known only after it has run, so the use can exceed an amount. The
+// node then waits longer for the refill. No block is needed for a refill: a `node_usage` record
+// has the use at one time, and `balance` computes it for any later time.
 #pragma once
 
 #include "contracts/model/mesh_facts.hpp"
@@ -9,7 +20,7 @@ namespace tallymesh::quotas {
 
 /// What a node can use beyond its budget, for the operations that `is_reserved` selects.
 constexpr std::uint64_t reserve_bytes = 16 << 20;
-/// The part of it that duties can use. The rest stays for votes.
+/// The part of the reserve that checkpoints and answers can use. The rest stays for votes.
 constexpr std::uint64_t duty_reserve_bytes = 4 << 20;
 /// Budgets are refilled in steps, so that not each block resumes a single operation.
 constexpr std::int64_t refill_step_ms = 10'000;
@@ -55,15 +66,17 @@ public:
     return reserve_bytes - std::min(reserve_bytes, reserve_used);
   }
   bool allows_reserved() const { return budget_left() > 0 || reserve_left() > 0; }
-  /// S34.4: votes always are; duties only while they take nothing from the room for votes.
-  /// Only for operations of the node's own accounts.
+  /// S34.4: whether the operation may run from the reserve. Votes always may. Checkpoints and
+  /// answers may only while they take nothing from the room for votes. Only for operations of
+  /// the node's own accounts.
   bool is_reserved(const operation& operation) const;
   /// What the node can still add to the chain, by any operations.
   std::uint64_t room() const;
 
   // `account` is from the same record.
   std::uint64_t used_by(const account_usage& account) const;
-  /// S34.3: whether the account may start an operation, after `pending_bytes` more.
+  /// S34.3: whether the account may start an operation, after `pending_bytes` more. Without a
+  /// limit of its own, it must leave as much of the budget free as it has used.
   bool allows(const account_usage& account, std::uint64_t pending_bytes = 0) const;
 
   /// The time after which `allows` or `allows_reserved` holds, at the latest.

@@ -9,8 +9,10 @@ namespace tallymesh::quotas {
 
 namespace {
 
-/// A faulty leader can stop block time for 30 s (S7.6), so each block counts as some time, too;
-/// and as more for a node that waits while the time stands still.
+/// Credit returns with block time. But a faulty leader can date a block 30 s ahead (S7.6), and
+/// block time then stands still until the real time has caught up. No deferred operation would
+/// run meanwhile. So each block adds `block_us` to the scheduler's clock. While block time
+/// stands still, a node that waits for credit also gains `stalled_block_us` with each block.
 constexpr std::int64_t block_us = 2'000, stalled_block_us = 23'000;
 /// The credit that an idle node saves up.
 constexpr std::int64_t burst_us = 100'000;
@@ -68,7 +70,8 @@ void scheduler::begin_block(block_height height, std::int64_t time_ms,
   recent_.clear();
   blocked_.clear();
   asked_.clear();
-  // Enough for a day of the richest node, and for the operation with which it exceeds that.
+  // The limit of prepaid bytes (S34.5). It is enough for what the node with the largest budget
+  // can ask in a day, and for the operation with which that node exceeds its budget.
   max_prepaid_bytes_ = 0;
   for (const auto& node : mesh.parties)
     max_prepaid_bytes_ = std::max<std::uint64_t>(
@@ -83,7 +86,8 @@ void scheduler::begin_block(block_height height, std::int64_t time_ms,
       active(number).usage.busy_until_us -= stalled_block_us;
 }
 
-/// Brings the record to the time of this block.
+/// Returns the state of a node in order to change it. The first call in a block refills its
+/// amounts up to the time of this block, and makes `end_block` put its record into the result.
 scheduler::node_state& scheduler::active(node_index number) {
   auto& node = nodes_[number];
   if (!active_.insert(number).second) return node;
@@ -108,12 +112,16 @@ account_usage& scheduler::account_of(node_state& node, const std::string& name) 
 
 // --- operations that the block orders
 
-grant scheduler::grant_for(const account_id& payer, const operation& operation) { // S33.2
+/// S33.2: an operation gets all its gas if its node has credit and no backlog, and the block
+/// has gas left. Otherwise it gets the base. It gets nothing if it lacks bytes, or if earlier
+/// operations of its account are deferred, because it must not pass them.
+grant scheduler::grant_for(const account_id& payer, const operation& operation) {
   auto& node = active(payer.home);
   const auto& account = account_of(node, payer.name);
   const balance bytes(node.usage, *mesh_, time_ms_);
   const bool has_bytes = bytes.allows(account);
-  // S33.1: it passes other operations of its account only if these wait for bytes.
+  // S33.1: a reserved operation has a queue of its own, and so can pass other operations of its
+  // account. That is allowed only if these wait for bytes. Otherwise it is an ordinary one.
   const bool reserved = !hosted_party_of(payer.name) && bytes.is_reserved(operation)
                         && (!has_bytes || !node.queues.contains(payer.name));
   if (reserved ? !bytes.allows_reserved() : !has_bytes) return {0, reserved};
@@ -149,6 +157,8 @@ void scheduler::defer(const account_id& payer, const ordered_operation& ordered,
   account.deferred_bytes += ordered.size_bytes();
 
   auto& backlog = node.usage.backlog;
+  // Operations are deferred in the order of the block, and a batch has at most two entries: one
+  // for reserved operations, and one for the others. So only the last two can match.
   const auto tip = ordered.batch.tip();
   auto batch =
       std::find_if(backlog.end() - std::min<std::size_t>(backlog.size(), 2), backlog.end(),
@@ -163,7 +173,9 @@ void scheduler::defer(const account_id& payer, const ordered_operation& ordered,
 
 // --- deferred operations
 
-/// An operation that will only be refused needs no bytes.
+/// How long the first operation of a queue must wait for bytes; 0 if it can run. One that will
+/// only be refused, because it has expired or its account is disabled, needs no bytes. So no
+/// operation waits beyond its expiry.
 std::int64_t scheduler::bytes_wait_ms(const node_state& node, const balance& bytes,
                                       const deferred_operation& first) const {
   const auto& [name, home] = first.author;
@@ -180,7 +192,10 @@ std::int64_t scheduler::bytes_wait_ms(const node_state& node, const balance& byt
                                     : bytes.wait_ms(node.accounts.at(first.payer.name)));
 }
 
-const deferred_operation* scheduler::next_of(const node_state& node) const { // S33.4
+/// S33.4: the next operation of one node, if the node has credit. Reserved operations come
+/// first. Then comes the account with the lowest `turn_gas`, and among equal ones the oldest
+/// operation.
+const deferred_operation* scheduler::next_of(const node_state& node) const {
   if (node.usage.busy_until_us > clock_us_) return nullptr;
   const balance bytes(node.usage, *mesh_, time_ms_);
   const auto can_run = [&](const queue& x) {
@@ -216,7 +231,9 @@ std::size_t scheduler::max_resumed() const {
 void scheduler::remove(const deferred_operation& done, std::uint64_t gas) {
   const auto [name, home] = done.payer;
   auto& node = active(home);
-  // Otherwise cheap operations would keep their node first, and use the gas of each block.
+  // `charge_gas` takes credit only for gas beyond the base. A deferred operation also pays for
+  // the base and for its handling. Otherwise cheap ones would never use up the credit of their
+  // node, which would stay first and use the gas of each block.
   use_credit(node, std::min(gas, base_gas) + handling_gas + queue_gas * node.queues.size()
                        + contracts::prices.signature * done.signatures);
   ids_.erase({done.id, done.author});
@@ -234,8 +251,9 @@ void scheduler::remove(const deferred_operation& done, std::uint64_t gas) {
   if (backlog.empty()) waiting_.erase(home);
   if (done.is_reserved) return node.reserved.pop_front();
 
-  // Start-time fair queueing, counted from the start of the last operation, so that a new
-  // queue is next.
+  // The accounts of a node take turns by start-time fair queueing. `turn_gas` is the virtual
+  // start time of an account's next operation. We count it from the start of the operation that
+  // has just run, so a new queue, which begins at 0, is next.
   for (const auto start = account.turn_gas; auto& [other, each] : node.accounts)
     each.turn_gas -= std::min(each.turn_gas, start);
   auto& own = node.queues.at(name);
@@ -244,8 +262,9 @@ void scheduler::remove(const deferred_operation& done, std::uint64_t gas) {
   if (own.empty()) node.queues.erase(name);
 }
 
-/// A party that has moved sends its operations again through the new host. They would be
-/// skipped as known while they wait here, and the old host no longer vouches for them anyway.
+/// S33.6: drops the deferred operations of parties that have moved to another host. Such a
+/// party sends them again through the new host, where they would be skipped as known while they
+/// wait here. The old host no longer vouches for them anyway.
 void scheduler::drop_moved() {
   std::vector<account_id> moved;
   for (const auto number : waiting_)
@@ -261,7 +280,9 @@ void scheduler::drop_moved() {
 
 // --- charges
 
-void scheduler::use_credit(node_state& node, std::uint64_t gas) { // S33.3
+/// S33.3: moves the time at which the node has credit again. The busy nodes share the rate
+/// equally. The rate is higher if only one account of the whole mesh has been active lately.
+void scheduler::use_credit(node_state& node, std::uint64_t gas) {
   auto& usage = node.usage;
   block_gas_used_ += gas;
   busy_.insert(usage.node);
@@ -292,7 +313,8 @@ std::uint64_t scheduler::prepay(node_index answering, std::uint64_t count,
   constexpr std::uint64_t operation_bytes = 256;
   auto price = size_bytes + count * (operation_bytes + receipt_bytes);
   auto& node = active(answering);
-  // The answers to one block share a batch. The node gets a record in this block and in that.
+  // Once in a block, the price also has the overhead that the answers cause. They share a
+  // batch, and the node gets a usage record both in this block and in the one with the answers.
   if (asked_.insert(answering).second) price += 2 * (batch_overhead_bytes + record_bytes(node));
   auto& prepaid = node.usage.prepaid_bytes;
   prepaid = std::min(prepaid + price, std::max(prepaid, max_prepaid_bytes_));
@@ -317,6 +339,7 @@ void scheduler::charge_bytes(const account_id& payer, std::uint64_t bytes,
 
 // --- the end of the block
 
+/// About how much the usage record of a node adds to the chain.
 std::uint64_t scheduler::record_bytes(const node_state& node) {
   constexpr std::uint64_t entry_bytes = 64;
   auto size = entry_bytes * node.accounts.size();
@@ -326,6 +349,9 @@ std::uint64_t scheduler::record_bytes(const node_state& node) {
   return size;
 }
 
+/// Charges a node for its usage record, and completes the record. It must stay small however
+/// many accounts the node has. So of the accounts without a limit or deferred operations, it
+/// keeps the use of only the largest ones.
 void scheduler::close_record(node_state& node) {
   auto& usage = node.usage;
   // Other nodes can cause records, so these never take from the reserve.
@@ -365,6 +391,8 @@ void scheduler::end_block(execution& result, const contracts::mesh_facts& mesh) 
     result.usage.push_back(node.usage);
   }
   active_.clear();
+  // An idle mesh makes no blocks, so deferred operations would never run. The result therefore
+  // tells consensus when the first of them will have both credit and bytes.
   for (const auto number : waiting_) { // S33.5
     const auto& node = nodes_.at(number);
     const balance bytes(node.usage, mesh, time_ms_);

@@ -1,6 +1,26 @@
 // Shares execution between nodes and their accounts (S33): decides which ordered operations run
 // in a block, and keeps the others until their turn. Pure, and the same on all nodes: it counts
 // gas, bytes and block time. Owned by the executor; one thread.
+//
+// All nodes execute all operations, one after the other. If an account ordered 1,000 calls of
+// 50 ms each, every other client of the mesh would wait for 50 seconds. Refusing the calls is
+// no help, because their cost is known only afterwards. So while a node has no credit, each of
+// its operations is tried with a little gas. That is enough for ordinary writes. An operation
+// that needs more is rolled back and deferred, and so is one that has no bytes (budget.hpp).
+//
+// Credit is kept as a time, `busy_until_us`. Gas moves it forward, and the node has credit
+// again when the clock of the blocks has reached it.
+//
+// For each block, the executor calls `begin_block`; then `grant_for` for each ordered
+// operation, which it runs and charges, or passes to `defer`; then `next` and `remove` for
+// deferred operations; and `end_block`.
+//
+// Invariants:
+// - Between two blocks, all that decides follows from the usage records in their results and
+//   from the final batches. So a node that restarts decides like one that did not.
+// - A node is in `waiting_` exactly if its record has a backlog. The backlog marks the same
+//   operations that its queues have.
+// - Each queue keeps the order of the chain.
 #pragma once
 
 #include "actors/machines/quotas/budget.hpp"
@@ -27,7 +47,7 @@ constexpr std::uint64_t block_gas = 40'000'000;
 constexpr std::uint64_t shared_gas_per_second = 200'000'000,
                         sole_gas_per_second = 1'000'000'000;
 
-/// The place of an operation in a final batch.
+/// An operation in a final batch.
 struct ordered_operation {
   const sealed_batch& batch;
   std::uint32_t index;
@@ -81,6 +101,7 @@ public:
   }
   /// For an operation that this block orders.
   grant grant_for(const account_id& payer, const operation& operation);
+  /// Queues an operation of this block, and marks it in the backlog of its payer's node.
   void defer(const account_id& payer, const ordered_operation& ordered, bool is_reserved);
   /// The deferred operation that runs next with all its gas; null if none may run now.
   const deferred_operation* next();
@@ -130,7 +151,7 @@ private:
   std::int64_t time_ms_ = 0, clock_us_ = 0;
   std::uint64_t block_gas_used_ = 0;
   std::uint64_t max_prepaid_bytes_ = 0;
-  std::set<node_index> asked_;  ///< for answers
+  std::set<node_index> asked_;  ///< that this block has asked for answers
   std::set<node_index> active_; ///< whose records have changed
   std::set<node_index> busy_;   ///< that use their share of gas
   std::set<node_index> recent_; ///< that have run an operation lately
