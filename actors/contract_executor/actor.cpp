@@ -20,8 +20,9 @@ namespace {
 
 /// How far execution may be ahead of the ledger, besides node::max_unstored_blocks.
 constexpr std::size_t ahead_bytes = 16 * 1024 * 1024;
-/// Removed index entries, which range reads must skip. Skipping costs no gas, because the
-/// number depends on what this node has stored already.
+/// The same limit for index entries that unstored blocks have removed. They are still on disk,
+/// so range reads must skip them. That cannot cost gas, because their number depends on what
+/// this node has stored already. So this limit bounds the work instead.
 constexpr std::size_t ahead_gone_entries = 1024;
 constexpr std::chrono::milliseconds fetch_retry{500};
 
@@ -110,7 +111,8 @@ std::vector<batch_ptr> gather(const actor_state& state, const consensus::deliver
   return in_order;
 }
 
-/// A node with a wrong sum must not settle anything.
+/// Ends the process if the settlement accounts of a currency do not add up to zero. The ledger
+/// is damaged then, and the node must not settle anything on top of it.
 void check_books(const storage::ledger& ledger) {
   if (const auto currency =
           contracts::unbalanced_currency(ledger_tables(ledger, ledger_failed)))
@@ -120,6 +122,7 @@ void check_books(const storage::ledger& ledger) {
                       "ledger");
 }
 
+/// Sets how many peers must agree on a fetched result: f+1, or the peer `only` alone.
 void choose_witnesses(actor_state& state, std::optional<node_index> only) {
   state.only_witness = only;
   // The voters of an old epoch may be gone, so the newest ones vouch for erased blocks.
@@ -149,7 +152,8 @@ void begin_epoch(actor_state& state) {
   choose_witnesses(state, std::nullopt);
 }
 
-/// Reads it when it is first needed, and after a fetched block. Then all blocks are stored.
+/// Builds the scheduler from the ledger when it is first needed, and again after a fetched
+/// block. At both times all blocks are stored, so the ledger has the newest usage records.
 quotas::scheduler& scheduler_of(actor_state& state) {
   const auto& context = *state.context;
   if (!state.scheduler)
@@ -184,6 +188,7 @@ void begin(actor_state& state) {
   read_horizon(state, ledger_tables(ledger, ledger_failed));
 }
 
+/// Whether this id has a receipt above the horizon (S42.1), in a stored or an unstored block.
 /// `stored`: the receipts of the ledger, or a view of it.
 bool was_executed(const actor_state& state, const auto& stored, const account_id& author,
                   const operation_id& id) {
@@ -259,6 +264,8 @@ void execute(self_ptr self, const std::vector<batch_ptr>& batches) {
 
 /// False if arguments are missing, or if the block could read rows of which only the digest is
 /// known.
+///
+/// Missing arguments do no harm if their operation is a copy of an executed one: it is skipped.
 bool can_execute(const actor_state& state, const std::vector<batch_ptr>& batches) {
   if (state.fetched_unstored || state.hides_rows) return false;
   return std::all_of(batches.begin(), batches.end(), [&](const batch_ptr& each) {
@@ -283,6 +290,8 @@ void ask(self_ptr self, const std::vector<question>& all) {
         state.peers.send(self, voter.number, each.request);
 }
 
+/// Sets the timer for a retry. A timer cannot be cancelled, so it carries the height and the
+/// progress of the fetch, and `retry` ignores it if either has changed.
 void ask_later(self_ptr self) {
   self->delayed_send(self, fetch_retry, retry_atom::value, self->state.fetch->height(),
                      self->state.fetch_steps);
@@ -298,7 +307,8 @@ void begin_fetch(self_ptr self, block_height height) {
   ask_later(self);
 }
 
-/// f+1 nodes agree on `execution`, so at least one honest node has computed it.
+/// Commits a fetched result in place of executing the next block. f+1 nodes agree on
+/// `execution`, so at least one honest node has computed it.
 void take_over(self_ptr self, execution execution) {
   auto& state = self->state;
   auto final_block = std::move(state.waiting.front());
@@ -321,7 +331,8 @@ void take_over(self_ptr self, execution execution) {
   commit_block(self, std::move(final_block), std::move(fetched), batches);
 }
 
-/// False if it has to wait.
+/// Executes the next block, or begins to fetch its result. False if the block after it has to
+/// wait.
 bool execute_next(self_ptr self) {
   auto& state = self->state;
   const auto& next = state.waiting.front();

@@ -9,6 +9,8 @@
 
 namespace tallymesh::contract_executor {
 
+/// The contracts in force after a fetched block. The block is not stored yet, so this copies
+/// the tables that define them into memory, and applies the block there.
 static contracts::contract_set_ptr rules_after(const execution& execution,
                                                const node::context& context) {
   contracts::memory_source tables;

@@ -28,12 +28,15 @@ bytes make_subject(subject_kind kind, std::initializer_list<bytes_view> parts) {
   return subject;
 }
 
-/// In key order like the rows, so that loading a file again changes few pages.
+/// The subject of a row, with its key as it is. Such entries sort like the rows, so importing a
+/// file again changes few pages of the index.
 bytes plain_row_subject(std::string_view table, bytes_view key) {
   const auto name = hash(digest_kind::table, as_bytes(table));
   return make_subject(subject_kind::row, {bytes_view(name.raw).first(4), key});
 }
 
+/// Goes through the operations of a block beside its receipts. Adds an index entry for each
+/// operation that has not run, and for each row that an operation names but has not changed.
 class mention_finder {
 public:
   mention_finder(storage::ledger_commit& commit, const contracts::contract_set& rules)
@@ -60,7 +63,9 @@ public:
   }
 
 private:
-  /// Storing a row can also change a table of a built-in contract.
+  /// Whether a store has changed all its rows, so that none needs an entry. For a set, the
+  /// number of changes proves this only if all are in one table: storing a row can also change
+  /// a table of a built-in contract.
   bool has_changed_all(const receipt& executed, std::size_t rows) const {
     if (executed.changes < rows || rows == 1) return executed.changes >= rows;
     const auto& all = result_.changes;

@@ -1,6 +1,13 @@
 // The history of a row leads to the operations that changed it. This index finds the other
 // operations that can contain its values (README.md, "Finding what to erase"). The executor
 // writes it, and the maintenance actor reads it. Any thread.
+//
+// For example, a client stores a person's row, and the contract refuses it. The row does not
+// change, so its history does not have this operation. But the person's data is in the batch.
+// Without the index, an erasure would have to read all batches ever stored, or leave that copy.
+//
+// An entry (storage::mention) maps a subject, such as a row, to a batch. It may name a batch in
+// vain, because the erasure checks each operation there.
 #pragma once
 
 #include "actors/machines/contract_executor/named_row.hpp"
@@ -21,8 +28,9 @@ inline bool is_erased_refusal(const receipt& executed) {
 void add_erasure_records(storage::ledger_commit& commit, const std::vector<batch_ptr>& batches,
                          const contracts::contract_set& rules);
 
-/// After arguments in these batches were erased: takes out the mentions of the rows that only
-/// they had named, because the key of such a row can be an erased value.
+/// For batches from which arguments were erased after `commit` got its index entries. Removes
+/// the entries for rows that only the erased operations named, because the key of such a row
+/// can itself be an erased value.
 void remove_erased_mentions(storage::ledger_commit& commit,
                             const std::vector<batch_ptr>& batches,
                             const contracts::contract_set& rules);
@@ -37,7 +45,7 @@ bytes hashed_row_subject(std::string_view table, bytes_view key);
 bytes subject_of_table(std::string_view table);
 /// Copies of an operation that were skipped.
 bytes subject_of_operation(const account_id& author, const operation_id& id);
-/// Blocks with an erased refusal: any, or one from this batch. These mentions have lane 0, and
+/// Blocks with an erased refusal: any, or one from this batch. These entries have lane 0, and
 /// the height as their `seq`.
 bytes subject_of_refusals();
 bytes subject_of_refusals(const storage::batch_place& place);

@@ -9,10 +9,10 @@ namespace tallymesh::ledger_writer {
 
 namespace {
 
-/// S37.4: each stored head costs a sync.
+/// S37.4: storing a signed head costs a sync. So the writer waits, and stores only the newest.
 constexpr std::chrono::milliseconds head_delay{500};
 using store_head_atom = caf::atom_constant<caf::atom("store_head")>;
-/// A turn delays the next block by about 20 ms.
+/// How many entries one turn of `merge_runs` merges. It delays the next block by about 20 ms.
 constexpr std::size_t merge_turn_entries = 4'000;
 /// Runs save writes only if they can grow. So they are drained when none was added for so long.
 constexpr std::chrono::seconds drain_delay{1};
@@ -37,7 +37,8 @@ value_map describe(const actor_state& x) {
 }
 using self_ptr = introspector::inspected_actor<actor_state>*;
 
-/// S24.
+/// S24: the last block of an epoch is stored. Enters the next epoch, and tells the other
+/// actors.
 void begin_epoch(self_ptr self) {
   auto& context = *self->state.context;
   if (const auto done = node::enter_epoch(context); !done)
@@ -71,7 +72,8 @@ std::vector<storage::index_name> dropped_indexes(const contracts::contract_set& 
   return dropped;
 }
 
-/// Also by the version that is being built.
+/// Whether the executor searches this index to enforce a constraint, for the version in force
+/// or for the one that is being built.
 bool is_searched(const contracts::contract_set& rules, const std::string& name,
                  std::uint8_t slot) {
   const auto enforces = [&](const contracts::table* table) {
@@ -93,6 +95,7 @@ void merge_later(self_ptr self) {
     self->send(self, merge_atom::value);
 }
 
+/// Stores the waiting blocks in one transaction, and then tells the other actors.
 void flush(self_ptr self) {
   auto& state = self->state;
   state.flush_due = false;
@@ -149,7 +152,8 @@ void flush(self_ptr self) {
     self->send(caf::actor_cast<caf::actor>(wired.supervisor), node::members_atom::value);
 }
 
-/// Takes turns with the blocks. Those that have arrived during the last turn are first.
+/// Does one turn of merging, and schedules the next if work is left. Blocks that have arrived
+/// during the last turn are stored first, so that merging delays them by one turn at most.
 void merge_runs(self_ptr self) {
   auto& context = *self->state.context;
   flush(self);
@@ -166,7 +170,8 @@ void store_head(actor_state& state) {
     node::end_process(stored.error(), "ledger");
 }
 
-/// A follower that has not restarted keeps its feed, and so its limit.
+/// Takes the new handles after an actor has restarted. A follower that has not restarted keeps
+/// its feed, because a new feed would not know how much is still in its mailbox.
 void rewire(self_ptr self, const node::wiring_ptr& wired) {
   self->state.wired = wired;
   auto& feeds = self->state.feeds;

@@ -3,6 +3,10 @@
 // are skipped: the follower sees the gap in the heights, and reads the ledger if it needs them.
 // It always gets the newest block in the end. Owned by the ledger writer, on whose thread it
 // runs.
+//
+// CAF's mailboxes have no limit. With plain sends, a follower that hangs would keep every block
+// in memory until the node ran out of it. If the writer waited for the follower instead, that
+// one actor would stop the node's ledger.
 #pragma once
 
 #include "actors/runtime/wiring.hpp"
@@ -11,7 +15,7 @@ namespace tallymesh::ledger_writer {
 
 class block_feed : public std::enable_shared_from_this<block_feed> {
 public:
-  /// In the follower's mailbox. The last block may exceed `max_bytes`.
+  /// The limits of what is in the follower's mailbox. The last block may exceed `max_bytes`.
   static constexpr std::size_t max_blocks = 2 * node::max_unstored_blocks;
   static constexpr std::size_t max_bytes = 32 * 1024 * 1024;
 

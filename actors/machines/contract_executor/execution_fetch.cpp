@@ -48,7 +48,8 @@ std::vector<question> execution_fetch::next_source(bool hopes) {
     if (claimed.execution_digest == *agreed_ && !useless_.contains(node)
         && !gave_.contains(node) && (!source_ || rank(node) < rank(*source_)))
       source_ = node;
-  // Of 2f+1 nodes, f+1 are honest, so there are enough results.
+  // The best peer so far has failed before, so we wait for more answers. But not beyond 2f+1 of
+  // them: then f+1 are honest, which is enough. `retry` also ends the wait.
   if (source_ && hopes && trust_in(*source_) != trust::fine
       && claimants_of(*agreed_) < 2 * believed_ - 1) {
     source_.reset();

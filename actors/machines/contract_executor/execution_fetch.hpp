@@ -1,10 +1,18 @@
 // Fetches the result of a block from peers, if it cannot be executed here because arguments
-// were erased (S17.5). First, f+1 nodes must agree on the digest of the result. Then one of
-// them sends the result in parts. The digest does not cover what was erased from it, so each
-// node first tells how much it has erased, and the one with the least is asked first. If it
-// lacks anything, f others are asked as well, and their results are merged. What all of them
-// lack was erased by an honest node. Peers that sent wrong data or no answer are asked last, at
-// later heights too. Pure; owned by fetch_window, one height at a time.
+// were erased (S17.5). Pure; owned by fetch_window, one height at a time.
+//
+// The digest of a result stays the same when rows are erased from it. So it proves that what a
+// peer sends is right, but not that it is complete. A faulty peer could send a result with a
+// row "erased" that nobody has ordered to erase, and this node would lose the row. A fetch
+// therefore has these phases:
+// - Agreeing. All peers are asked for the digest, and for how much they have erased. It goes on
+//   when f+1 report the same digest.
+// - Downloading. One of them, the source, sends its result in parts. The one that has erased
+//   least is asked first.
+// - Merging. If the result lacks anything, f other peers send theirs as well. What all f+1 lack
+//   was erased by an honest node.
+//
+// Peers that sent wrong data or no answer are asked last, at later heights too.
 #pragma once
 
 #include "messages/base/token_bucket.hpp"
@@ -53,8 +61,10 @@ private:
   /// Nodes with a lower value are asked first.
   enum class trust : std::uint8_t { fine, silent, liar };
   std::vector<question> next_part();
-  /// `hopes`: better answers may still arrive.
+  /// `hopes`: answers of more peers may still arrive, so it need not settle for an unreliable
+  /// one.
   std::vector<question> next_source(bool hopes);
+  /// Drops the present source for this height, remembers why, and asks the next one.
   std::vector<question> give_up(trust because);
   std::size_t claimants_of(const digest& claimed) const;
   trust trust_in(node_index node) const;

@@ -4,9 +4,11 @@
 
 namespace tallymesh::contract_executor {
 
-/// Of a result that is fetched in advance. A whole window must fit into the queue of a link.
+/// The largest result that is fetched in advance. A whole window must fit into the queue of a
+/// link.
 constexpr std::size_t max_early_bytes = 256 * 1024;
-/// Receipts and changes. After a larger result, peers would read the next ones in vain.
+/// After a result with more receipts and changes than this, nothing is fetched in advance. The
+/// next ones are probably large too, and peers would read them in vain.
 constexpr std::size_t max_early_parts = 1000;
 
 std::vector<question> fetch_window::begin(block_height height, block_height last) {

@@ -1,6 +1,13 @@
 // While a row is hidden, the results of all blocks up to its erasure come from peers (S17.5).
 // This fetches the next small ones in advance, so that a block does not cost two round trips.
 // Each is accepted by the rules of execution_fetch. Pure; owned by the executor actor.
+//
+// A row is hidden if this node has only its digest. Any later block may have read the row, so
+// the node cannot execute until it reaches the erasure, which can be thousands of blocks later.
+//
+// There is one execution_fetch for each height in the window, but only the result of `height()`
+// is handed out. A peer's offer of a large result is put off until that height is needed,
+// because a window of large results would not fit into the queue of a link.
 #pragma once
 
 #include "actors/machines/contract_executor/execution_fetch.hpp"

@@ -50,6 +50,9 @@ public:
     seen_.reserve(operations);
   }
 
+  /// Runs or defers the operations of one batch, and charges for its bytes (S34.2). Each
+  /// operation with a known account pays its part. The node of the lane pays the rest,
+  /// `unpaid`, so that it cannot fill the disks with skipped operations for free.
   void run(const sealed_batch& sealed) {
     const auto& operations = sealed.content.operations;
     const auto lane = sealed.content.lane;
@@ -88,7 +91,8 @@ public:
                                       std::ranges::all_of(operations, quotas::is_answer));
   }
 
-  /// S33.4.
+  /// S33.4: runs deferred operations while their nodes have credit and the block has gas. One
+  /// that finds the block full stays first in its queue.
   void run_deferred() {
     while (const auto* next = tables_.scheduler->next()) {
       const auto op = decode<operation>(next->encoded);
@@ -106,7 +110,8 @@ public:
     }
   }
 
-  /// S30.6. Every change has a receipt, so this counts as an operation of the plan's source.
+  /// S30.6: applies the plan of a recovery block, which replaces the voters. Every change needs
+  /// a receipt, so this counts as an operation of the node that is the plan's source.
   void recover(const sealed_block& block) {
     const auto plan = recovery_plan::open(block.body);
     if (!plan || tables_.purse != nullptr)
@@ -171,12 +176,14 @@ private:
             .author_party = std::move(party)};
   }
 
+  /// `seen_` points into the list of receipts, so the list must never be reallocated.
   void keep(receipt answer) {
     TALLYMESH_INVARIANT(execution_.receipts.size() < execution_.receipts.capacity());
     seen_.add(execution_.receipts.emplace_back(std::move(answer)));
   }
 
-  /// S33.2. False if the operation is deferred.
+  /// S33.2: tries an operation of this block with the gas that the scheduler grants. False if
+  /// it is deferred. Its own bytes are charged in both cases, because it is on the chain.
   bool run_or_defer(const quotas::ordered_operation& ordered, receipt& answer,
                     std::uint64_t size_bytes) {
     const auto payer = payer_for(ordered.get_operation(), answer);
@@ -184,7 +191,9 @@ private:
     const bool has_run =
         granted.gas > 0
         && run_metered(ordered.get_operation(), answer, granted, ordered.size_bytes());
-    // Afterwards, so that its rows are paid from the budget that has allowed it to run.
+    // The first charge can use up the budget, and later ones go to the reserve. So the
+    // operation's own bytes come last, and its rows are paid from the budget that has allowed
+    // it to run.
     charge_bytes(ordered.get_operation(), answer, size_bytes);
     if (!has_run) tables_.scheduler->defer(payer, ordered, granted.is_reserved);
     return has_run;
@@ -210,8 +219,12 @@ private:
     return price;
   }
 
-  /// False if the operation has changed nothing, and can succeed with more gas or in an emptier
-  /// block. `size_bytes`: of the operation. `deferred_since`: see call_facts.
+  /// Performs an operation, and charges its gas and the bytes that it has written.
+  /// `size_bytes`: of the operation. `deferred_since`: see call_facts.
+  ///
+  /// False if it should be tried again later, because it has failed only for lack of granted
+  /// gas or of room in this block. It has then changed nothing, but its gas is charged. If the
+  /// block was nearly empty, a later one would not help, so `block_full` is final then.
   bool run_metered(const operation& operation, receipt& answer, quotas::grant granted,
                    std::uint64_t size_bytes, block_height deferred_since = 0) {
     const bool is_limited = granted.gas < contracts::default_operation_gas;
@@ -223,14 +236,15 @@ private:
              || gas + quotas::storing_gas(written(), size_bytes, granted.rows) <= granted.gas;
     });
     const auto answer_bytes = prepay_answers();
-    // A step is work for the whole mesh, so the voter whose request runs it does not pay for
-    // it. Steps pace themselves (S33.7, S42.3).
+    // A step of a contract's change or of retention is work for the whole mesh, so the voter
+    // whose request runs it does not pay for it. Steps pace themselves (S33.7, S42.3).
     if (operation.contract == "mesh" && answer.changes > 0
         && (operation.action == "advance" || operation.action == "retire")) {
       tables_.scheduler->charge_gas(payer_for(operation, answer), quotas::base_gas, granted);
       return true;
     }
-    // Rows of a set that have not run are still looked up and noted, for erasures.
+    // Rows of a set that were not written still cause work: each is looked up and noted in the
+    // erasure index. So they are charged, too.
     const std::uint64_t more_rows = rows_in(operation) - 1;
     const auto unwritten_rows = more_rows - std::min<std::uint64_t>(more_rows, answer.changes);
     const auto paced_gas =
@@ -260,8 +274,9 @@ private:
     perform(operation, answer, gas_of_one(), 0, [](std::uint64_t) { return true; });
   }
 
-  /// A refused operation only leaves a receipt. `is_affordable` gets the gas of a successful
-  /// one.
+  /// Runs an operation as one transaction, and fills in its receipt. If it is refused, all its
+  /// writes are rolled back. `is_affordable` gets the gas of a successful run, and can still
+  /// turn it into `out_of_gas`.
   template <class Predicate>
   void perform(const operation& operation, receipt& answer, std::uint64_t gas_limit,
                block_height deferred_since, Predicate is_affordable) {
@@ -278,7 +293,9 @@ private:
     // The account `node` has no key. It needs none, because no host can vouch for it.
     const bool must_sign = operation.author != contracts::node_account
                            && in_force_->mesh().parties[answer.author.home].must_sign();
-    // A migration writes no values of its operation.
+    // S33.8 refuses a deferred operation that writes a row which was erased meanwhile, because
+    // it would bring erased values back. A migration writes no values from its arguments, so
+    // operations of `mesh` are exempt, except `set_display_name`.
     if (operation.contract == "mesh" && operation.action != "set_display_name")
       deferred_since = 0;
     contracts::transaction work(*in_force_, tables_.newer, tables_.below,
@@ -334,21 +351,26 @@ private:
     answer.effects = work.effects();
     answer.events = work.take_events();
     if (!answer.events.empty()) answer.events.front().salt = work.salt_for(as_bytes("events"));
-    // The block's salt hides it in proofs, also if the operation has none.
+    // The block's salt goes in as well, so that proofs hide the result even if the operation
+    // has no salt.
     if (!returned.is_null())
       add_result(
           answer, std::move(returned), work.sources(),
           hash(digest_kind::salt, {execution_.salt.raw, work.salt_for(as_bytes("result"))}));
     // A new version of a contract is in force from the next operation on.
     auto changed = work.new_rules();
-    // Keeps only programs of contracts in force. A block can propose many others.
+    // A block can propose many contracts, and each is compiled. To bound memory, we keep only
+    // the programs of those in force.
     const bool prepare = changed != nullptr || tables_.runs.has_more();
     if (changed != nullptr) in_force_ = std::move(changed);
     if (prepare) drop_unused_programs();
   }
 
-  /// Completes the receipt of a set that has run. S33.8: it must not succeed with the refused
-  /// values of an erased row, because only refused operations lose their arguments.
+  /// Completes the receipt of a set of rows that has run.
+  ///
+  /// S33.8: a set can succeed although some of its rows are refused. If such a row was erased,
+  /// its values would stay in the arguments, because only refused operations lose these later.
+  /// So then the whole set is refused.
   result<void, contracts::refusal> describe_set(const operation& operation,
                                                 const value& returned, receipt& answer) const {
     const auto set = row_set_of(operation.action, operation.arguments);
@@ -370,8 +392,9 @@ private:
                                          *row.key);
   }
 
-  /// Whether the arguments can have values of a row that was erased. The rows of an action are
-  /// known only from its run. `tx`: null if the operation has not run.
+  /// Whether the arguments of a refused operation can have values of a row that was erased. If
+  /// so, they are erased, too (S33.8). The rows of an action are known only from its run. `tx`:
+  /// null if the operation has not run.
   bool concerns_erased_row(const operation& operation, const contracts::transaction* tx) const {
     if (tx != nullptr && tx->refusal_by_erasure()) return true;
     for (const auto& row : rows_named_by(operation, *in_force_))
@@ -424,7 +447,8 @@ private:
     });
   }
 
-  /// S19.2: a node that is not present can only report that it has caught up.
+  /// Whether the author's party may submit operations now. S19.2: a node that is not yet a
+  /// voter or an observer can only report that it has started or caught up.
   static bool may_act(const contracts::mesh_facts& mesh, node_index home,
                       const operation& operation) {
     if (operation.author != contracts::node_account) return mesh.can_act(home);
@@ -446,7 +470,8 @@ private:
            || may_forward(origin, home, operation);
   }
 
-  /// S33.6: a thief must not leave operations behind that run after the keys are replaced.
+  /// S33.6: checks a deferred operation again before it runs. A thief of a node's keys could
+  /// otherwise leave operations behind that run after the keys are replaced.
   bool is_still_authentic(const operation& operation,
                           const quotas::deferred_operation& deferred) const {
     const auto lane = deferred.batch.lane;
@@ -492,7 +517,8 @@ private:
   const machine& rules_;
   const tables& tables_;
   const std::uint32_t epoch_;
-  /// Then signature and salt of the block are public, and cannot hide anything.
+  /// The signature and the salt of a block that closes its epoch are public, and cannot hide
+  /// anything. So no deferred operation runs in it (S33.4).
   const bool closes_epoch_;
   contracts::contract_set_ptr in_force_;
   execution execution_;

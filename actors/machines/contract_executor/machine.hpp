@@ -1,6 +1,22 @@
 // Executes the operations of a final block, with the same result on every node. Pure: it reads
 // the tables through `tables` and writes to their overlay. Owned by the executor actor. It does
 // not change, so any thread that owns the tables can call `execute`.
+//
+// The nodes agree only on the order of operations, and each computes the result by itself. If a
+// result depended on anything else, such as the clock, a cache, or how much the node has stored
+// already, the execution digests would differ and the node would halt. So time comes from the
+// block, work is measured in gas, and checks run in a fixed order.
+//
+// Any node can put anything into its lane, so the executor trusts no check of a gateway. An
+// ordered operation ends in one of four ways:
+// - Skipped, without a receipt: its id is known, or nobody with the right to do so vouches for
+//   it. A receipt would use up the id, so a faulty node could block an operation of another
+//   node's account by ordering a forgery with its id first.
+// - Deferred, without a receipt so far: its node has used its quota (quotas/scheduler.hpp).
+// - Refused: it changes nothing, and its receipt has the reason.
+// - Executed: it takes effect as a whole, and later operations see its writes.
+//
+// actors/contract_executor/README.md has the rules.
 #pragma once
 
 #include "actors/machines/contract_executor/receipt_set.hpp"

@@ -11,8 +11,8 @@ bool is_attachment(std::string_view contract, std::string_view action) {
   return contract == "reconciliation" && action == "attach";
 }
 
-/// `encoded_key`: an encoded row, or the list of a key's values. Decodes nothing else, because
-/// no gas pays for this.
+/// The row key in `encoded_key`, which is an encoded row or the list of a key's values; none if
+/// it is invalid. Decodes only the fields of the key, because no gas pays for this work.
 static std::optional<bytes> key_in(const contracts::table& table, bytes_view encoded_key) {
   using contracts::given_value;
   std::vector<contracts::given_field> fields;
@@ -85,7 +85,8 @@ static std::vector<named_row> rows_named_by(const row_set& set, const std::strin
 std::vector<named_row> rows_named_by(const operation& operation,
                                      const contracts::contract_set& rules) {
   const auto steps = steps_of(operation);
-  // Otherwise its quota has not paid for the rows of its sets.
+  // The sets in a transaction count only if it has a valid order. Otherwise the quota has not
+  // paid for their rows.
   const bool has_sets =
       !is_transaction(operation) || !order_of(operation.arguments, steps).empty();
   std::vector<named_row> found;
