@@ -1,5 +1,10 @@
 // The two actors of the archive (storage/archive/README.md). Each has a thread of its own,
 // because it waits for a directory or a bucket.
+//
+// Old blocks and batches move from the stores into segments, which can be on slow or remote
+// storage. If the core actors read them there, a bucket that hangs, or a peer that asks for
+// years of history, would stop the node from voting. So they pass such requests to the archive
+// server. It reads the answer, and hands it back to them to send.
 #pragma once
 
 #include "actors/runtime/wiring.hpp"

@@ -19,7 +19,7 @@ struct archiver_state {
   std::optional<storage::archiver> archiver;
   node::alarm alarm;
   std::int64_t rest_until_ms = 0; ///< monotonic
-  // What the other actors know.
+  // What the actors `maintenance` and `history` were told last. Cleared when actors restart.
   std::optional<background::archive_changed> told;
   std::optional<std::vector<height_range>> told_lacking;
 };
@@ -56,6 +56,8 @@ void tell_others(archiver_state& state, const storage::archive_status& status) {
     background::tell(*state.context, "history", background::lacking_changed{status.lacking});
 }
 
+/// Does one piece of work, and then rests as long as that took. A message can bring the next
+/// piece forward from the idle pause, but never into this rest.
 void work(self_ptr self) {
   auto& state = self->state;
   const auto began = node::now();

@@ -20,7 +20,8 @@ struct server_state {
 };
 using server_ptr = introspector::inspected_actor<server_state>*;
 
-/// Without an answer, the peer asks another node (S17.6).
+/// Reads what the peer has asked for, and passes it to the core actor that sends it. After an
+/// error nothing is sent, and the peer asks another node (S17.6).
 result<void> answer(server_ptr self, node_index peer, const node::archive_request& request) {
   auto& state = self->state;
   const auto& context = *state.context;
@@ -49,6 +50,7 @@ result<void> answer(server_ptr self, node_index peer, const node::archive_reques
   return std::visit(read, request);
 }
 
+/// Answers one request, and then pauses until the processor time for it is earned back.
 void serve_next(server_ptr self) {
   auto& state = self->state;
   const auto request = state.continues ? std::nullopt : state.context->archive_queue.next();

@@ -13,9 +13,10 @@ namespace tallymesh::audit {
 namespace {
 
 constexpr std::uint64_t max_file_bytes = 64 << 20;
-/// The ledger needs this more than the log does: without space, the node stops voting.
+/// The log leaves this much of the disk to the ledger: without space, the node stops voting.
 constexpr std::uint64_t min_free_bytes = 128 << 20;
-/// Further sums of a minute lose their details.
+/// The limits of different sums. Those of an account and of strangers apply to one minute.
+/// Further sums lose their details.
 constexpr std::size_t max_sums_of_account = 256, max_sums_of_strangers = 8, max_sums = 20'000;
 constexpr std::size_t usual_line_bytes = 256;
 
@@ -90,10 +91,11 @@ token_bucket& log::quota_of(const std::string& account) {
   return quotas_.try_emplace(share_of(account), per_day, per_day * 1000 / day_ms).first->second;
 }
 
+/// Counts a new sum against the limit of its account. A long selection counts as several.
 bool log::has_room_for(const api::audit_entry& sum) {
   if (const auto minute = wall_clock_ms() / 60'000; std::exchange(minute_, minute) != minute)
     sums_by_account_.clear();
-  // Anyone can fail to log in under the name of an account.
+  // Anyone can fail to log in under the name of an account, so logins must not use its limit.
   const bool is_stranger = sum.account.empty() || sum.kind == "login";
   auto& count = sums_by_account_[is_stranger ? std::string(sum.kind) + " by strangers"
                                              : share_of(sum.account)];
@@ -165,7 +167,8 @@ result<void> log::append(std::string_view& lines) {
     done += static_cast<std::size_t>(std::max<ssize_t>(count, 0));
   }
   is_dirty_ |= done > 0;
-  // After half a line, the file has another size than this, so the next entry begins a new one.
+  // Only whole lines are counted. If half a line was written, the file is longer than
+  // `size_bytes_`. `prepare_file` notices that, and the next entry begins a new file.
   const auto whole_bytes = lines.substr(0, done).rfind('\n') + 1;
   size_bytes_ += whole_bytes;
   lines.remove_prefix(whole_bytes);
@@ -173,6 +176,8 @@ result<void> log::append(std::string_view& lines) {
   return outcome;
 }
 
+/// Begins a new file if the day has changed, or if the present one is full or not as we left
+/// it. Checks the free space of the disk about once for each MiB that is written.
 result<void> log::prepare_file(std::size_t more_bytes) {
   const auto now_ms = wall_clock_ms();
   struct stat info {};
@@ -190,7 +195,8 @@ result<void> log::prepare_file(std::size_t more_bytes) {
   return {};
 }
 
-/// Never an existing file: after a restore, the chain can have anchors beyond its end.
+/// Always creates a new file. After a restore from a backup, the chain can have anchors beyond
+/// the end of an existing one, and new lines there would not match them.
 result<void> log::open_file(std::int64_t now_ms) {
   if (const auto last = std::exchange(file_, nullptr)) ::fdatasync(last->get());
   if (::mkdir(directory.c_str(), 0700) != 0 && errno != EEXIST)
@@ -217,6 +223,7 @@ void log::sync() {
   lock.unlock(); // readers do not wait for this
   if (::fdatasync(file->get()) == 0) return;
   set_problem(file_error("sync a file in", directory).context);
+  // After a failed sync, it is unknown what the disk has of this file. So we begin a new one.
   lock.lock();
   if (file_ == file) file_.reset();
 }

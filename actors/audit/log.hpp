@@ -1,6 +1,17 @@
 // Writes the audit log of a node; README.md has the rules. Shared by the gateway's workers and
 // the introspector, which append on their own threads, so that an entry is in the file before
 // its response leaves. The actor `audit` does the rest. Any thread that may wait for the disk.
+//
+// There are two ways in. `write` is for reads that must never go unrecorded, such as exports
+// and decryptions: if it fails, the request is refused. `add` is for ordinary reads, which are
+// too many for a line each: they are summed in memory until the next `flush`.
+//
+// Clients cause the entries, so both ways have limits. Otherwise one account could fill the
+// disk with them, and the node would stop voting. Beyond its limit, `write` refuses only that
+// account, and `add` still counts, but without details.
+//
+// Files are only appended to, and never opened for writing again, because the chain has digests
+// of their bytes. A thread that needs both locks takes `file_mutex_` first.
 #pragma once
 
 #include "configs/audit_config.hpp"

@@ -29,7 +29,8 @@ value_map describe(const actor_state& state) {
   return introspection::to_map(state.context->reports.disk.get());
 }
 
-/// The files of stores are sparse, so their length says nothing. Without the copy of a rewrite.
+/// The space that the files directly in a directory use. It counts allocated blocks, because
+/// the files of stores are sparse. It leaves out subdirectories, and so the copy of a rewrite.
 std::int64_t bytes_in(const fs::path& directory) {
   constexpr std::int64_t block_bytes = 512;
   std::int64_t sum = 0;
@@ -91,7 +92,8 @@ caf::behavior behavior(introspector::inspected_actor<actor_state>* self,
   return {[self](measure_atom) {
     const auto began_us = node::processor_us();
     publish(self->state);
-    // An archive of many years has many files.
+    // An archive of many years has many files, so measuring can take long. The pause grows with
+    // it, so that it takes at most 1 % of a processor.
     self->delayed_send(
         self, interval + std::chrono::microseconds(100 * (node::processor_us() - began_us)),
         measure_atom::value);

@@ -26,6 +26,7 @@ using continue_atom = caf::atom_constant<caf::atom("continue")>;
 using poll_atom = caf::atom_constant<caf::atom("poll")>;
 using rested_atom = caf::atom_constant<caf::atom("rested")>;
 
+/// The most operations that one task returns in one pass.
 constexpr std::size_t looked_at_once = 256;
 
 /// Pause before the maintenance actor checks again whether the node has caught up.
@@ -38,14 +39,14 @@ struct actor_state {
   node::wiring_ptr wired;
   std::optional<class machine> machine;
   std::vector<duty> duties;
-  std::vector<bool> due;     ///< for each duty, whether it must be checked
-  std::vector<bool> resting; ///< for each duty, see duty::rests
+  std::vector<bool> due;     ///< for each task, whether it must be checked
+  std::vector<bool> resting; ///< for each task, see duty::rests
   node::alarm alarm;
   std::optional<contracts::node_role>
       acts_as;             ///< at the last check; none: it submitted nothing
   block_height height = 0; ///< of the last block that it got
   bool flush_due = false;
-  bool continue_due = false; ///< a duty is unfinished, and the maintenance actor rests
+  bool continue_due = false; ///< a task is unfinished, and the maintenance actor rests
 };
 value_map describe(const actor_state& x) {
   value_map out;
@@ -64,20 +65,22 @@ settings machine_settings(const node::context& context) {
   return x;
 }
 
-/// Queued behind the waiting messages, so that one check covers many blocks.
+/// Schedules a pass. It is queued behind the waiting messages, so that it covers many blocks.
 void look_soon(self_ptr self) {
   auto& state = self->state;
   if (std::exchange(state.flush_due, true)) return;
   self->send(self, node::flush_atom::value);
 }
 
+/// The receipt of an operation of this node; none if it was not executed.
 std::optional<receipt> fate_of(const node::context& context, const operation_id& id) {
   const account_id self{node_account, context.self()};
   const auto executed = context.ledger->receipts.executed(self, std::span(&id, 1));
   if (!executed) node::end_process(executed.error(), "ledger");
   if (!executed->front()) return std::nullopt;
   auto found = context.ledger->receipts.find(id, self);
-  // It is sent again, and skipped, until the archive answers.
+  // The receipt is in the archive, which does not answer. We treat the operation as not
+  // executed. That is safe: it is sent again, and the executor skips it.
   if (!found && storage::is_archived(found.error())) return std::nullopt;
   if (!found) node::end_process(found.error(), "ledger");
   return std::move(*found);
@@ -149,6 +152,7 @@ void poll(self_ptr self) {
   self->delayed_send(self, std::chrono::seconds(1), poll_atom::value);
 }
 
+/// Keeps a task from running for as long as it has just worked, and `more_ms` longer.
 void rest(self_ptr self, std::uint32_t duty, std::int64_t began_ms, std::int64_t more_ms = 1) {
   const std::chrono::milliseconds pause(node::now().monotonic_ms - began_ms + more_ms);
   self->state.resting[duty] = true;
@@ -162,6 +166,8 @@ void end_rest(self_ptr self, std::uint32_t duty) {
   if (state.due[duty]) look_soon(self);
 }
 
+/// One pass: runs the tasks that are due, and submits their operations. A task that fails
+/// because of the archive is tried again later. Any other error ends the process.
 void look(self_ptr self) {
   auto& state = self->state;
   state.flush_due = false;
@@ -175,6 +181,7 @@ void look(self_ptr self) {
   }
   const auto role = local_member ? std::optional(local_member->role) : std::nullopt;
   if (std::exchange(state.acts_as, role) != role) state.due.assign(state.due.size(), true);
+  // Only a pass that runs every task can tell which operations no task wants any more.
   const bool all_look = std::find(state.due.begin(), state.due.end(), false) == state.due.end()
                         && std::ranges::count(state.resting, true) == 0;
   for (std::size_t i = 0; i < state.duties.size(); ++i) {
@@ -200,13 +207,16 @@ void look(self_ptr self) {
     spdlog::error("this node's own operation for {} was refused: {}", action,
                   describe(why.result));
   set_alarm(self);
-  // Rests as long as it has worked, so that a long duty takes at most half a core.
+  // Rests as long as it has worked, so that a long task takes at most half a core.
   if (local_member && std::ranges::any_of(state.duties, [](const duty& x) {
         return !x.rests && x.is_unfinished();
       }))
     continue_after(self, node::now().monotonic_ms - began_ms + 1);
 }
 
+/// Marks the tasks to which a stored block gives work. The ledger writer skips blocks while
+/// this actor is busy (block_feed.hpp). After such a gap any table may have changed, so all are
+/// due.
 void learn(self_ptr self, const execution& x) {
   auto& state = self->state;
   const bool has_gap = std::exchange(state.height, x.height) + 1 != x.height;

@@ -1,6 +1,6 @@
-// A duty determines which operations the node itself must submit, from the content of some
-// tables. To add one, write a function that returns it, and add that to `duties_of`. Duties run
-// on the maintenance actor's thread, so they may take long.
+// A task of the maintenance actor (`duty`) determines which operations the node itself must
+// submit, from the content of some tables. To add one, write a function that returns it, and
+// add that to `duties_of`. Tasks run on the maintenance actor's thread, so they may take long.
 #pragma once
 
 #include "actors/machines/background/machine.hpp"
@@ -20,9 +20,9 @@ struct duty {
   /// is called again.
   std::function<result<std::vector<owed>>(const node::context&, std::size_t limit)> look;
   /// For long work, of which each `look` does a part: true if `look` must be called again.
-  /// Between the parts, the maintenance actor rests and looks at other duties.
+  /// Between the parts, the maintenance actor rests and runs other tasks.
   std::function<bool()> is_unfinished = [] { return false; };
-  /// For a duty that paces itself: when `look` must be called again, by the monotonic clock.
+  /// For a task that paces itself: when `look` must be called again, by the monotonic clock.
   std::function<std::optional<std::int64_t>()> resume_at_ms = [] { return std::nullopt; };
   /// Whether a node in this role submits the operations.
   bool (*is_for)(const contracts::mesh_facts::party&) =
@@ -32,7 +32,7 @@ struct duty {
   /// For work that other nodes can cause at will. If true, `look` is not called again before it
   /// has rested as long as it has worked, however often its tables change.
   bool rests = false;
-  /// If true, `look` is also called once a second, without waking the other duties.
+  /// If true, `look` is also called once a second, without waking the other tasks.
   bool is_polled = false;
   /// Called when one of `tables` may have changed. Long work can then be out of date.
   std::function<void()> on_change = [] {};

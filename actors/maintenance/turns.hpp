@@ -1,5 +1,5 @@
 // Fair turns between the nodes whose requests cause long work, so that one node cannot keep the
-// others waiting. Owned by a duty; one thread.
+// others waiting. Owned by a maintenance task; one thread.
 #pragma once
 
 #include <algorithm>

@@ -63,6 +63,7 @@ void machine::on(const actors_restarted&) {
   order_history();
 }
 
+/// Has the blocks fetched that the archiver wants next, unless the voters have given them up.
 void machine::order_history() {
   if (!archive_) return;
   const auto [first, last] = archive_->wanted;
@@ -72,7 +73,9 @@ void machine::order_history() {
     out_.emplace_back(give_up_blocks{{first, std::min(last, given_up_)}, given_up_ < last});
 }
 
-/// S41.4. Only once for all fetched blocks, because it takes as long as all erasures together.
+/// S41.4: fetched blocks can have data that this node has erased elsewhere, so all erasures are
+/// carried out again. That takes as long as all of them together, so it waits until no block is
+/// missing, and no round or pass runs. True if it has ordered this.
 bool machine::repeat(const stores_read& stores) {
   if (!stores.has_fetched_blocks || !archive_ || !archive_->is_whole || is_erasing_ || pass_)
     return false;
@@ -84,6 +87,8 @@ bool machine::repeat(const stores_read& stores) {
   return true;
 }
 
+/// Asks the archiver to catch up with the erasures. An update covers only what was erased when
+/// it was ordered, so `update_` remembers that height until the archiver names the ticket.
 void machine::follow_archive(const stores_read& stores) {
   if (stores.is_archive_current) archived_through_ = stores.erased_through;
   if (update_ || archived_through_ >= stores.erased_through) return;
@@ -91,7 +96,8 @@ void machine::follow_archive(const stores_read& stores) {
   out_.emplace_back(update_archive{update_->ticket});
 }
 
-/// One file at a time, because each needs room for a copy.
+/// Ends a pass that is complete, begins one that is due, and orders the next rewrite. One file
+/// at a time, because each needs room for a copy.
 void machine::rewrite(const stores_read& stores) {
   if (rewriting_) return;
   // First, because any other rewrite would discard the copy of an interrupted conversion.

@@ -1,6 +1,21 @@
 // Decides when a node erases, rewrites and converts its files, writes segments anew, and
 // fetches or gives up old blocks (actors/maintenance/README.md, "Background work"). It keeps
 // nothing across a restart: all follows from the stores. Pure; owned by the maintenance actor.
+//
+// A node signs that erased data is gone, so it must know when no file has it any more. Deleting
+// a row is not enough: archived segments and the free pages of the stores still have its bytes.
+// An erasure therefore passes three stages, and a height tells how far each has come:
+// - `erased_through`: a round has deleted the data from the stores.
+// - `archived_through_`: the archiver has written the affected segments anew.
+// - `cleared_through_`: a pass has rewritten the files of the stores, without their free pages.
+//
+// Each height follows the one before, and the node confirms only up to the last. The order
+// matters. The ledger has the keys of the segments. If it were rewritten before a segment is
+// replaced, the old key would be deleted afterwards, and would stay in a free page of the new
+// file.
+//
+// At most one round, one update of the archive and one rewrite run at a time. All three heights
+// go back only after old blocks were fetched, which can bring erased data again (S41.4).
 #pragma once
 
 #include "messages/protocol/wire.hpp"
@@ -14,8 +29,8 @@ enum class store : std::uint8_t { votes, ledger, batches };
 
 // --- Events
 
-/// What the stores say now. Only this event starts work on them, so it must follow each other
-/// one.
+/// What the stores say now. Only this event starts a round or a rewrite, so the owner must send
+/// it after every other event.
 struct stores_read {
   std::int64_t now_ms = 0;         ///< monotonic
   block_height erased_through = 0; ///< see erasure_store
@@ -112,7 +127,7 @@ private:
   void rewrite(const stores_read& stores);
   bool may_begin_pass(const stores_read& stores);
   void end_pass();
-  /// Otherwise it asks to be woken then.
+  /// Whether this time has come. If not, the machine asks to be woken then.
   bool has_come(std::int64_t at_ms);
 
   const std::int64_t deadline_ms_;
@@ -130,7 +145,8 @@ private:
   std::optional<pass> pass_;
   std::optional<rewrite_store> rewriting_;
   std::int64_t round_at_ms_ = 0, rewrite_at_ms_ = 0, convert_at_ms_ = 0;
-  // See end_pass.
+  // See end_pass. When the pauses for all passes so far are over; when the next pass may begin
+  // if a confirmation waits for it; and when it may begin otherwise.
   std::int64_t paid_at_ms_ = 0, awaited_pass_at_ms_ = 0, idle_pass_at_ms_ = 0;
 
   std::optional<archive_changed> archive_; ///< none until the archiver has told

@@ -17,7 +17,8 @@ constexpr std::int64_t settle_ms = 2000, restart_settle_ms = 10'000;
 constexpr std::int64_t max_wrong_ms = 20'000;
 /// An operation can be refused for good, for example while its party moves to another host.
 constexpr std::int64_t give_up_ms = 300'000;
-/// After the node's start. A process tries every five seconds to reach it.
+/// After the node's start, a process has this long to report before it counts as silent. It
+/// tries to reach the node every five seconds.
 constexpr std::int64_t first_report_ms = 20'000;
 
 /// A party earns one table of a report each second, which is about 15 MB a day. The largest
@@ -99,6 +100,8 @@ copy_reporter::outcome copy_reporter::step(const std::vector<copy_facts>& copies
     copies_.insert(earlier.extract(copy.id));
     auto& tracked =
         copies_.try_emplace(copy.id, tracked_copy{now.monotonic_ms, height}).first->second;
+    // The stored report has changed, so tracking starts again. The new report counts as
+    // confirmed if this process has submitted one.
     if (tracked.stored_height != height)
       tracked = {tracked.first_seen_ms, height, tracked.submitted.has_value()};
     if (now.monotonic_ms - tracked.submitted_ms > give_up_ms) tracked.submitted.reset();
@@ -108,8 +111,8 @@ copy_reporter::outcome copy_reporter::step(const std::vector<copy_facts>& copies
   return decided;
 }
 
-/// Nothing while the node cannot know: after its start, a process that was running needs
-/// some time to report again.
+/// The report that the chain should have. None while the node cannot know: after its start, a
+/// process that was running needs some time to report again.
 std::optional<report> copy_reporter::expected_report(const copy_facts& copy,
                                                      const tracked_copy& tracked,
                                                      instant now) const {
@@ -125,6 +128,9 @@ std::optional<report> copy_reporter::expected_report(const copy_facts& copy,
   return expected;
 }
 
+/// Compares the stored report with the expected one, and submits a new report when a difference
+/// has lasted long enough. Differences in counts and times, and the first report of a copy, can
+/// wait for the budget. A wrong cause cannot: it is at least replaced by "flapping".
 bool copy_reporter::advance(const copy_facts& copy, tracked_copy& tracked, instant now) {
   const auto& stored = copy.stored;
   auto expected = expected_report(copy, tracked, now);

@@ -6,7 +6,7 @@
 // also *vouches* for its reports, over its links and without a block, but only as long as it
 // can keep them true. Everybody shows the copies of a node that does not vouch as unknown.
 //
-// When the node observes something else than the chain has, it first waits a moment, so that a
+// When the node observes something else than the chain has, it first waits briefly, so that a
 // restart adds no block. Then it submits an operation, which stays the same until the stored
 // report changes. If the stored report has a wrong cause and does not change in time, the node
 // stops vouching.

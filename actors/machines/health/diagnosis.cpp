@@ -28,7 +28,8 @@ bool speaks_of_the_disk(std::string_view text) {
   return false;
 }
 
-/// The node runs: it has ended the TLS handshake when it saw the operator's key.
+/// True if the node has ended the TLS handshake when it saw the operator's key. So it is
+/// running.
 bool refuses_key(const node_facts& x) {
   return x.trouble.find("refused us: TLS") != std::string::npos;
 }
@@ -83,8 +84,9 @@ private:
     out_.findings.push_back(make_finding(severity, node, code, std::move(with)));
   }
 
-  /// What a node was only told counts if f+1 voters have told it, so that none can frame
-  /// others.
+  /// Finds nodes that run twice with the same key. A node that has seen both processes itself
+  /// is believed. If the accused node only reports what peers have told it, f+1 voters must
+  /// have told it, so that a faulty one cannot frame it.
   void look_for_twins() {
     const std::size_t faulty =
         (std::ranges::count(nodes_, true, &node_facts::is_voter) - 1) / 3;
@@ -144,7 +146,7 @@ private:
       add(weight::harms, facts.name, "audit_log_failing", {{"reason", problem}});
   }
 
-  /// Nothing that happens to it stops the mesh.
+  /// An observer gets the same findings as a voter, but none of them stops the mesh.
   void look_at_observer(const node_facts& x) {
     look_at(x);
     std::erase_if(lost_, [&](const auto& each) { return each.first == x.name; });
@@ -182,7 +184,7 @@ private:
       add(weight::note, x.name, "erasure_waits", {});
   }
 
-  /// All nodes read them from the same tables, so the newest report is enough.
+  /// All nodes read the open erasures from the same tables, so the newest report is enough.
   void look_at_open_erasures() {
     const auto newest =
         std::ranges::max_element(nodes_, {}, [](const node_facts& x) { return x.tree.height; });
@@ -453,7 +455,8 @@ private:
     }
   }
 
-  /// S30.9. A faulty peer can name any plan, so this stops nothing by itself.
+  /// S30.9: finds links that are refused because only one side has accepted a recovery. A
+  /// faulty peer can name any plan, so such a finding does not count as stopping the mesh.
   void look_at_fences() {
     std::set<std::string> old_copies;
     for (const auto& each : nodes_)
@@ -527,7 +530,8 @@ private:
     });
   }
 
-  /// The largest number of participating nodes that are connected with each other.
+  /// The most voters that one voter can reach, counting itself. It does not check that these
+  /// also reach each other.
   std::size_t largest_side(const std::set<std::string>& missing) const {
     std::size_t largest = 0;
     for (const auto& each : nodes_)
@@ -558,6 +562,8 @@ private:
     out_.verdict = std::move(verdict);
   }
 
+  /// Draws the conclusion for the whole mesh from the findings. Voters whose state is unknown
+  /// count as possible members of a quorum, but not as taking part.
   void judge() {
     const std::size_t n = std::ranges::count_if(nodes_, &node_facts::is_voter);
     const auto quorum = n - (n - 1) / 3;

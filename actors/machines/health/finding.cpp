@@ -179,7 +179,7 @@ constexpr wording wordings[] = {
      "if the number does not fall, check its disk and network"},
     {"catching_up", "is {blocks} blocks behind and is catching up"},
     {"waiting", "view {view}, leader {leader}: waiting for {reason}"},
-    // Only the shell finds these: it asks all nodes, and looks at their processes.
+    // Only the shell finds these: it asks all nodes, and examines their processes.
     {"process_stopped", "its process is stopped (SIGSTOP)",
      "continue it with `kill -CONT PID`; the PID is in tallyd.pid"},
     {"disk_failed", "stopped because its disk is full or failed: {reason}",

@@ -18,7 +18,7 @@ operation_id id_of(const digest& chain, node_index self, const owed& debt,
   return id;
 }
 
-/// Another attempt can succeed.
+/// True if the reason for a refusal is temporary, so that another attempt can succeed.
 static bool passes(outcome why) {
   return why == outcome::expired || why == outcome::block_full || why == outcome::wrong_state;
 }
@@ -27,6 +27,9 @@ std::int64_t machine::rest_after(std::uint32_t attempt) const {
   return std::min(set_.retry_ms << std::min(attempt, 16u), set_.max_rest_ms);
 }
 
+/// Goes through the attempts from the first one on, until it finds one without a receipt. A
+/// later attempt first enters `under_way_` without being submitted, which makes it pause. It is
+/// returned when this time has passed.
 std::optional<operation_id> machine::next_id(const owed& debt, const fate& known,
                                              std::int64_t now_ms) {
   for (std::uint32_t attempt = 0;; ++attempt) {
@@ -40,7 +43,7 @@ std::optional<operation_id> machine::next_id(const owed& debt, const fate& known
       if (under_way_.size() < set_.at_once) under_way_[id] = now_ms + rest_after(attempt - 1);
       return std::nullopt;
     }
-    if (came->ok()) return std::nullopt; // stored after the duty has read the tables
+    if (came->ok()) return std::nullopt; // stored after the task has read the tables
     if (passes(came->result)) continue;
     hopeless_.insert(id);
     given_up_.emplace_back(debt.contract + "." + debt.action + " for " + debt.purpose, *came);

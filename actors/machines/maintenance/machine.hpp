@@ -1,7 +1,18 @@
-// The maintenance actor submits the node's own operations. A duty reads the tables and returns
-// the operations that are due. The id of an operation is computed from its purpose, so it is
-// executed only once, although the maintenance actor submits it until it is on the chain. Pure;
-// owned by the maintenance actor.
+// Decides when the maintenance actor submits an operation of the node itself, and with which
+// id. Pure; owned by the maintenance actor.
+//
+// A task (`duty`) reads the tables and returns the operations that are due, again and again
+// until the tables show their effect. The node keeps no queue on disk. Suppose that it submits
+// an operation, restarts, and finds it still due. With a random id it would be executed twice.
+// So the id is computed from the purpose of the operation, and the chain executes each id once.
+//
+// But a refusal uses up the id, too. So the id also has the number of the attempt, which the
+// machine finds from the receipts of the earlier ones. An operation is in one of these states:
+// - under way: submitted, or pausing before its next attempt, until the time in `under_way_`;
+// - done: an attempt has a receipt without an error;
+// - given up: an attempt was refused for a reason that does not pass.
+//
+// At most `at_once` operations are under way.
 #pragma once
 
 #include "actors/machines/mempool/machine.hpp"
@@ -47,24 +58,25 @@ class machine {
 public:
   explicit machine(settings with) : set_(std::move(with)) {}
 
-  /// `all`: the operations of one duty that are due. Returns those to submit now.
+  /// `all`: the operations of one task that are due. Returns those to submit now.
   std::vector<operation> take(const std::vector<owed>& all, const fate& known,
                               std::int64_t now_ms);
   /// The mempool's answer to operations that `take` returned.
   void answered(const std::vector<operation_id>& ids,
                 const std::vector<mempool::admission>& verdicts, std::int64_t now_ms);
-  /// True if an operation of this node was refused. Then the duties must run again, because no
-  /// table has changed that would cause it.
+  /// Takes a stored block. True if it has refused an operation of this node. Then the tasks
+  /// must run again, because no table has changed that would cause it.
   bool executed(const execution& x);
-  /// Replaces `executed` for blocks that the maintenance actor did not get. All duties must run
+  /// Replaces `executed` for blocks that the maintenance actor did not get. All tasks must run
   /// again.
   void missed_blocks(const fate& known);
 
-  /// Forgets operations that are not due any more. Called after all duties.
+  /// Forgets operations that are not due any more. Call it only when all tasks have just run:
+  /// an entry whose time has passed and that `take` has not renewed is then no longer wanted.
   void forget_stale(std::int64_t now_ms);
 
   std::size_t under_way() const { return under_way_.size(); }
-  /// When the duties must run again; none: when the tables change.
+  /// When the tasks must run again; none: when the tables change.
   std::optional<std::int64_t> look_at_ms() const;
   /// Operations that were refused for good, with their receipts. Returns each one once.
   std::vector<std::pair<std::string, receipt>> take_given_up();

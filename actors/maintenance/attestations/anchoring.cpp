@@ -21,7 +21,8 @@ public:
     const bool is_result = entry.outcome == "equal" || entry.outcome == "different";
     if (!is_activity(entry) || (entry.rows == 0 && entry.outcome != "ok" && !is_result)) return;
     auto group = entry.account + " " + entry.table + " " + entry.kind;
-    // A further result replaces the last one, so that no account can add many rows.
+    // Each result of a comparison gets a row of its own. Beyond this many for one account and
+    // table, a result replaces the last one, so that no account can add many rows.
     constexpr int max_results = 12;
     if (is_result) group += " " + std::to_string(std::min(++results_[group], max_results));
     auto& sum = sums_[group];
@@ -52,7 +53,8 @@ public:
   }
 
 private:
-  /// Also false for an edited line that the contract would refuse.
+  /// Whether the entry belongs into audit.activity. Someone may have edited the file, and the
+  /// contract would refuse the whole anchor for one invalid row. So such lines are left out.
   static bool is_activity(const api::audit_entry& entry) {
     constexpr std::string_view kinds[] = {"read",   "search",     "sql",
                                           "export", "comparison", "subscription"};
@@ -68,6 +70,7 @@ private:
   std::map<std::string, int> results_; ///< of comparisons, by account and table
 };
 
+/// Where the last anchor of this file on the chain ends; 0 if it has none.
 result<std::uint64_t> anchored_bytes(const node::context& context, const std::string& file) {
   const auto rules = context.in_force.look();
   const auto& table = *rules->find_table(contracts::audit::anchors_table);
@@ -89,7 +92,8 @@ result<std::optional<owed>> next_anchor(const audit::log& log, const api::audit_
   if (start >= file.size_bytes) return std::optional<owed>();
   TALLYMESH_TRY(auto text,
                 audit::read_span(log.directory, file.name, start, file.size_bytes - start));
-  // What the chain knows must survive a loss of power.
+  // The lines must be on disk before they are anchored. Otherwise a loss of power could take
+  // them, and the file would look as if someone had cut it.
   const file_descriptor opened(
       ::open((log.directory / file.name).c_str(), O_RDONLY | O_CLOEXEC));
   if (::fdatasync(opened.get()) != 0) return make_error(errc::storage, std::strerror(errno));

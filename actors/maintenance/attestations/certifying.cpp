@@ -15,7 +15,7 @@ namespace {
 
 namespace reconciliation = contracts::reconciliation;
 
-/// Of one read transaction, and their number between two rests.
+/// How much is hashed in one read transaction, and how many of these run between two rests.
 constexpr std::size_t part_bytes = 128 * 1024, parts_per_turn = 32;
 constexpr std::size_t max_unsigned_orders = 4; ///< of one node, in one search
 
@@ -101,8 +101,8 @@ public:
       retry_at_ms_.reset();
       postponed_.clear();
     }
-    // Work that has begun is finished, even if its order has expired meanwhile. Not so with the
-    // archive, where it can take a request for each row.
+    // A digest that was begun is finished, even if its order has expired meanwhile. The
+    // exception is a height in the archive, where each row can take a request to read.
     TALLYMESH_TRY(const auto archived, context.ledger->catalogue.archived_through());
     std::erase_if(begun_, [&](const auto& each) {
       const auto ordered_ms = context.ledger->blocks.time_of(each.second.order_height);
@@ -127,6 +127,7 @@ public:
       const auto& next = turns_.next(open, [](const order& each) { return each.quota; });
       const auto done = continue_with(context, begun_.try_emplace(next.id, next).first->second);
       if (!done && !storage::is_archived(done.error())) return done.error();
+      /// The archive has failed. This order waits, so that it does not hold up the others.
       if (!done) { // It must not hold up other orders.
         begun_.erase(next.id);
         postponed_.insert(next.id);
@@ -140,7 +141,8 @@ public:
     return all;
   }
   bool is_unfinished() const { return is_unfinished_; }
-  /// Not a time that has passed, because the duty does not run while the node catches up.
+  /// Never returns a time that has passed. The task does not run while the node catches up, so
+  /// such a time would stay, and wake the actor again and again.
   std::optional<std::int64_t> resume_at_ms() const {
     return retry_at_ms_ > node::now().monotonic_ms ? retry_at_ms_ : std::nullopt;
   }
@@ -173,7 +175,8 @@ private:
     return signature.row.has_value();
   }
 
-  /// Those that are on the chain, or could not get there in the time that an order has.
+  /// Forgets signed statements that are on the chain, or did not get there in the time that an
+  /// order has.
   result<void> forget_statements(const node::context& context,
                                  const contracts::contract_set& rules) {
     TALLYMESH_TRY(const auto head, context.ledger->head());
@@ -233,6 +236,8 @@ private:
     return {};
   }
 
+  /// Hashes for one turn. When the digest is complete, signs it and moves the order from
+  /// `begun_` to `statements_`.
   result<void> continue_with(const node::context& context, order& next_order) {
     const bool covers_all = next_order.table == reconciliation::all_tables;
     const auto end_ms = node::now().monotonic_ms + max_hashing_ms;
@@ -250,7 +255,9 @@ private:
     }
     if (!next_order.sum.done) return {};
     TALLYMESH_TRY(const auto block, context.ledger->blocks.at(next_order.height));
-    // Not that of `block`: the account chooses this one, and handovers publish some signatures.
+    // The salt is the signature of a block, which only nodes know. It must be the block with
+    // the order and not `block`: the account chooses `block`, and could choose one whose
+    // signature a handover has published.
     TALLYMESH_TRY(const auto ordered_in, context.ledger->blocks.at(next_order.order_height));
     const auto& secret = ordered_in.block->signed_by;
     const auto salt_digest = hash(digest_kind::record, secret.raw);
@@ -288,7 +295,7 @@ private:
     return {};
   }
 
-  /// By node. All its older orders are signed or too old.
+  /// By quota, the time from which to search for orders. All older ones are signed or too old.
   std::map<std::string, std::int64_t> from_ms_;
   turns turns_;
   std::set<std::string> postponed_;         ///< orders that the archive has failed

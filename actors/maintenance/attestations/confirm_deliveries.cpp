@@ -33,7 +33,7 @@ public:
   std::optional<std::int64_t> resume_at_ms() const { return due_ms_; }
 
 private:
-  /// All nodes confirm at its multiples, so that they share a block.
+  /// All nodes confirm at multiples of this interval, so that their operations share a block.
   static constexpr std::int64_t interval_ms = 10'000;
   static constexpr std::uint8_t by_state = 1; ///< the index over party, state
 
@@ -45,7 +45,7 @@ private:
     return mesh.host_of(party) == context.self();
   }
 
-  /// Those of this node and of the parties that it hosts.
+  /// The inboxes with unconfirmed deliveries, of this node and of the parties that it hosts.
   static result<inbox_map> unconfirmed(const node::context& context) {
     const auto rules = context.in_force.look();
     const auto& mesh = rules->mesh();
@@ -62,7 +62,8 @@ private:
     return open;
   }
 
-  /// Also the inboxes of parties that have moved away.
+  /// Removes inboxes from the front of `sent_` while the chain has their confirmation, or their
+  /// party has moved to another host.
   result<void> forget_confirmed(const node::context& context) {
     const auto rules = context.in_force.look();
     for (auto at = sent_.begin(); at != sent_.end(); at = sent_.erase(at)) {
@@ -83,7 +84,8 @@ private:
     return inbox.row ? contracts::number_in(contracts::stored_row(*inbox.row), "applied") : 0;
   }
 
-  /// 0 if there is none. What a subscriber has taken needs no confirmation.
+  /// The number of the party's newest open delivery; 0 if there is none. What a subscriber has
+  /// taken needs no confirmation.
   static result<std::int64_t> newest_open(const node::context& context,
                                           const std::string& party) {
     const auto rules = context.in_force.look();

@@ -1,4 +1,8 @@
-// The duty to confirm deliveries to this node (CONTRACTS.md, "Distribute rows").
+// The task that confirms deliveries to this node (CONTRACTS.md, "Distribute rows").
+//
+// An operation for each delivery would load the chain with far too many. So the task waits for
+// the next multiple of ten seconds, and then confirms the newest number of each inbox. That
+// confirmation stays the same until the chain has it; later deliveries wait for the next one.
 #pragma once
 
 #include "actors/maintenance/duty.hpp"

@@ -5,7 +5,8 @@
 
 namespace tallymesh::maintenance {
 
-/// Those that are due, and the next one, for which the maintenance actor then sets its timer.
+/// The operations for all deadlines that have passed, and for the next deadline. That one is
+/// not submitted yet, but makes the maintenance actor set its timer.
 static result<std::vector<owed>> due_expiries(const node::context& context, std::size_t limit) {
   namespace open = contracts::open_transactions;
   constexpr std::int64_t clock_margin_ms = 500; // so that it has also passed for the leader

@@ -1,6 +1,6 @@
-// The duty of voters to end the transactions in parts whose deadline has passed. A block is
-// made only for an operation, so the chain could not do that by itself. The maintenance actor's
-// thread.
+// The task with which voters end the transactions in parts whose deadline has passed. A block
+// is made only for an operation, so the chain could not do that by itself. The maintenance
+// actor's thread.
 #pragma once
 
 #include "actors/maintenance/duty.hpp"

@@ -46,6 +46,9 @@ public:
   }
 
 private:
+  /// Pairs the party's reports on the chain with what this node observes now. For each copy,
+  /// `observed` ends up as a report, as a report without tables if the copy is gone, or as
+  /// nothing if this node cannot tell.
   result<void> observe_party(const std::string& party) {
     std::map<std::string, std::string> ad_hoc_names; // by table
     TALLYMESH_TRY(const auto stored, tables_.rows(copy_reports::table_name, {party}));
@@ -84,8 +87,9 @@ private:
     return {};
   }
 
-  /// Administrators can read the keys of reports, so these must not reveal a table. The prefix
-  /// makes it a valid name, which begins with a letter.
+  /// The name for the report on an ad hoc comparison of a table. Administrators can read the
+  /// keys of reports, so the name must not reveal the table. The prefix makes it a valid name,
+  /// which begins with a letter.
   std::string secret_name(const std::string& party, const std::string& table) const {
     const auto subject = "ad hoc " + party + " " + table;
     return "file-"
@@ -103,7 +107,9 @@ private:
            && node::now().wall_ms - table.since_ms < lifetime_ms;
   }
 
-  /// Nothing if its tables are not known.
+  /// Builds the report on a synchronisation from what its process has said last, and from what
+  /// only the node can see: silence, lag and expired transactions. None if its tables are not
+  /// known.
   result<std::optional<copy_reports::report>>
   assess(const copy_reports::copy_id& id, const node::observed_sync& sync,
          const std::optional<copy_reports::report>& stored) {
@@ -140,7 +146,9 @@ private:
     return std::optional(std::move(report));
   }
 
-  /// Blocks alone are no lag, because most can be about other tables.
+  /// Marks a table as behind if the process has not applied an old enough block, and the table
+  /// has changed since the last block that it has applied. Missing blocks alone are no lag,
+  /// because most can be about other tables.
   result<void> add_lag(const node::observed_sync& sync, copy_reports::table_report& table) {
     if (!table.receives || !sync.applied_height
         || *sync.applied_height >= context_.registry.height())
@@ -158,7 +166,8 @@ private:
     return {};
   }
 
-  /// R2.7: their senders have not finished them, so their receivers show only a part of each.
+  /// R2.7: finds the transactions in parts that have expired. Their senders have not finished
+  /// them, so their receivers show only a part of each.
   result<void> read_expired_transactions() {
     TALLYMESH_TRY(const auto all, tables_.rows(contracts::open_transactions::table_name, {}));
     for (const auto& open : all)
@@ -196,7 +205,8 @@ duty report_copies(node::context& context) {
                         std::size_t limit) mutable -> result<std::vector<owed>> {
     TALLYMESH_TRY(const auto copies, copy_observer(context).observe());
     auto [operations, vouches] = reporter.step(copies, node::now());
-    // A node that has halted keeps its links, and its copies seem to have all its blocks.
+    // A node that has halted keeps its links, and its copies seem to have all its blocks. So a
+    // node does not vouch while its own ledger is stale.
     context.links->set_vouching(context.self(), vouches && !context.stale_for(),
                                 std::chrono::steady_clock::now());
     if (operations.size() > limit) operations.resize(limit);

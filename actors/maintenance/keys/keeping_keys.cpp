@@ -36,7 +36,8 @@ public:
 private:
   static constexpr std::size_t max_proposals = 256;
 
-  /// Parsing is the verification's job. A key that nobody needs does no harm.
+  /// Only searches the proposed source for the word "encrypted", and leaves parsing to the
+  /// verification. A false match just publishes a key that nobody needs.
   result<void> look_at(const node::context& context, const contracts::contract_set& rules,
                        const value& source_digest) {
     if (source_digest.is_null() || is_found_) return {};
@@ -68,7 +69,7 @@ result<std::vector<owed>> publication_due(const node::context& context, key_dema
                             encryption::may_publish_at_ms(published->row, self)}};
 }
 
-/// Counts again if the tables have changed during a count.
+/// Counts the keys in parts, and starts again if the tables have changed during a count.
 class surveyor {
 public:
   explicit surveyor(node::guarded<std::vector<introspection::encrypted_field_report>>& registry)

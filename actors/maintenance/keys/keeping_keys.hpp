@@ -7,7 +7,7 @@
 namespace tallymesh::maintenance {
 
 duty publishing_keys();
-/// It submits nothing.
+/// Counts the data keys for `why`. It submits nothing.
 duty surveying_keys(node::context& context);
 
 } // namespace tallymesh::maintenance

@@ -27,6 +27,7 @@ public:
 private:
   using role = contracts::node_role;
 
+  /// Whether this release supports the VM. If not, it warns once.
   bool carries(const vm_id& vm) {
     if (contracts::carries(vm)) return true;
     if (std::exchange(reported_, vm) != vm)
@@ -36,6 +37,8 @@ private:
     return false;
   }
 
+  /// Offers a vote key for the next epoch: if the mesh waits for one, or if this node has no
+  /// key that it may use. It offers none for an epoch whose VM it cannot run.
   result<void> add_offer(std::vector<owed>& all, const contracts::contract_set& rules,
                          bool has_key) {
     const auto& mesh = rules.mesh();
@@ -54,7 +57,8 @@ private:
     if (find(row, "offered")
         && contracts::raw_in<public_key>(row, "offered") == key.public_part())
       return {};
-    // After a decision has cleared the offer, the row has changed, and so the id is new.
+    // A decision of the voters can clear the offer, and the same key must then be offered
+    // again. That needs a new id, so the purpose has the height of the row's last change.
     all.push_back(
         {"mesh", "ready",
          contracts::membership::offer(mesh, self.name, context_.registry.look().height, key,

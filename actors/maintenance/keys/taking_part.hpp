@@ -1,4 +1,4 @@
-// The duty to offer vote keys (S21), and to report the start of an observer. See
+// The task that offers vote keys (S21), and reports the start of an observer. See
 // contracts/membership.md.
 #pragma once
 

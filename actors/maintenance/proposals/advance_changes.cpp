@@ -8,10 +8,12 @@
 
 namespace tallymesh::maintenance {
 
-/// A write to any table can resolve a misfit, for example by adding the row that it refers to.
+/// A write to any table can resolve an invalid row, for example by adding the row that it
+/// refers to. So no list of tables could wake this task, and it polls while a change waits.
 static constexpr std::int64_t invalid_row_check_interval_ms = 1000;
 
-/// Tries the step without storing it, so that a change that waits adds nothing to the chain.
+/// Whether the next step would find an invalid row resolved. It tries the step in memory, so
+/// that a change that waits adds nothing to the chain.
 static result<bool> has_resolved_misfits(const node::context& context,
                                          const contracts::contract_set& rules,
                                          const value_map& progress) {

@@ -1,6 +1,9 @@
 // Remembers on disk which verifications have begun and not ended, in one file for each, with a
-// byte for each attempt. So a proposed contract can end the process only a few times. Owned by
-// the duty `verify_proposals`; one thread.
+// byte for each attempt. Owned by the task `verify_proposals`; one thread.
+//
+// Suppose that a proposed contract crashes the process that verifies it. After the restart the
+// proposal is still open, so every voter would crash again and again, and the mesh would stop.
+// So an attempt is synced to disk before it begins, and the node gives up after a few.
 #pragma once
 
 #include "messages/base/result.hpp"
@@ -11,7 +14,7 @@
 
 namespace tallymesh::maintenance {
 
-/// A process can also end for other reasons, such as a power loss.
+/// More than one, because a process can also end for other reasons, such as a power loss.
 constexpr std::uintmax_t max_verification_attempts = 3;
 
 class begun_verifications {

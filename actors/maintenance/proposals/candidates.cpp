@@ -50,7 +50,7 @@ result<std::vector<owed>> candidates::verdicts_on(const std::vector<waiting>& op
     else
       unverified.push_back(&each);
   }
-  if (!unverified.empty()) { // one each time: it can take seconds, and other duties wait
+  if (!unverified.empty()) { // one each time: it can take seconds, and other tasks wait
     const auto& next = *turns_.next(unverified, [](const waiting* each) {
       return each->proposer.substr(each->proposer.find('@') + 1);
     });

@@ -1,6 +1,7 @@
-// What this node found in each proposed contract, from when it looks at it until the chain has
-// its verdict. Each is looked at once, or a few times if the process ends meanwhile.
-// Owned by the duty `verify_proposals`; one thread.
+// What this node has found in each proposed contract, from its verification until the chain has
+// the verdict. The task runs many times meanwhile, and a verification takes seconds. So each
+// proposal is verified once, or a few times if the process ends meanwhile. Owned by the task
+// `verify_proposals`; one thread.
 #pragma once
 
 #include "actors/machines/maintenance/machine.hpp"
@@ -19,9 +20,9 @@ public:
   candidates(begun_verifications begun, look_at look)
       : begun_(std::move(begun)), look_(std::move(look)) {}
 
-  /// The verdicts on those that wait for this node's, in their order, as far as they were
-  /// looked at; looks at one more, in turns between the proposing nodes. It is called again
-  /// when a verdict is on the chain. Errors: storage.
+  /// `open`: the proposals that wait for this node's verdict. Verifies one more of them, in
+  /// turns between the proposing nodes, and returns the verdicts on all that are verified, in
+  /// their order. It is called again when a verdict is on the chain. Errors: storage.
   result<std::vector<owed>> verdicts_on(const std::vector<waiting>& open);
 
 private:

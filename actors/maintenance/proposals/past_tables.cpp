@@ -12,6 +12,7 @@ namespace tallymesh::maintenance {
 
 void table_layer::put(const contracts::table& table, const bytes& key,
                       contracts::held_row held) {
+  // The overlay gets only the key, so that range reads visit it. The row is in `rows_`.
   over_.write(table, key, {}, std::nullopt, 0);
   rows_[table.full_name].insert_or_assign(key, std::move(held));
 }
@@ -86,6 +87,9 @@ std::optional<execution> contract_history::read(block_height height,
 
 // --- past_tables
 
+/// Restores the tables of a contract to `point_`. It undoes whole blocks, the newest first, and
+/// then applies the changes before `point_` in the oldest block again. It stops above a block
+/// that it cannot read, or that has an erased change of this contract.
 past_tables::undone_contract past_tables::undo(std::string_view contract) const {
   const auto* entry = history_.rules.find_entry(contract);
   if (entry == nullptr) return {};
@@ -122,6 +126,7 @@ past_tables::undone_contract past_tables::undo(std::string_view contract) const 
   return undone;
 }
 
+/// Applies the undone changes that come before `point_` again, the oldest first.
 void past_tables::redo(undone_contract& undone) const {
   for (auto& changes = undone.changes; !changes.empty(); changes.pop_back()) {
     const auto& [place, changed] = changes.back();

@@ -22,8 +22,9 @@ struct execution_point {
   auto operator<=>(const execution_point&) const = default;
 };
 
-/// Rows and index entries that replace those of another source. Unlike an overlay, it keeps
-/// the places of changes that it is given, because results of operations depend on them.
+/// Rows and index entries that replace those of another source. An overlay would give each
+/// write a new height and index. This keeps the `change_place` that it is given, because
+/// results of operations depend on it.
 class table_layer final : public contracts::table_source {
 public:
   explicit table_layer(const table_source& below) : below_(below) {}
@@ -70,19 +71,21 @@ struct contract_history {
 
 class past_tables final : public contracts::table_source {
 public:
-  /// Of the blocks that are read to undo one contract, and all of them.
+  /// How many bytes of blocks may be read to undo one contract, and to undo all of them.
   static constexpr std::size_t max_contract_bytes = 32 << 20, max_bytes = 96 << 20;
 
   past_tables(const contract_history& history, execution_point start)
       : history_(history), point_(start), layer_(history.present) {}
 
-  /// Never backwards.
+  /// Moves on to a later point, by applying the undone changes before it again. Never
+  /// backwards.
   void move_to(execution_point point);
   /// The first block before which the contract can be restored. Erased rows, the archive, a
   /// new version and the limits above end this. Before it, the tables of the contract are
   /// those of that block, so that they still agree with each other.
   block_height known_from(std::string_view contract) const;
-  /// False if such later tables were read since the last move.
+  /// False if, since the last move, a table was read that cannot be restored as far back as the
+  /// present point (see `known_from`).
   bool is_exact() const { return is_exact_; }
 
   contracts::held_row row(std::string_view table, bytes_view key) const override;

@@ -84,7 +84,9 @@ public:
                    const storage::batch_store& batches)
       : contract_(contract), history_(history), batches_(batches) {}
 
-  /// Oldest first.
+  /// Returns them oldest first. It reads each of the newest blocks, and below these only the
+  /// blocks that have changed the contract's tables. It stops at the first change that it
+  /// cannot replay.
   std::vector<past_operation> run() && {
     const auto first = history_.first_height(contract_);
     auto searched_bytes = max_searched_bytes, changed_bytes = max_replayed_bytes;
@@ -147,7 +149,8 @@ public:
     set_rules(rules);
   }
 
-  /// Why it is not possible; nothing if it is.
+  /// Activates the proposed version on this copy of the tables. Returns why that is not
+  /// possible, or nothing if it has worked.
   std::optional<std::string> activate(const replay_request& request, block_height height) {
     contracts::overlay over;
     over.begin_block(height);
@@ -173,6 +176,8 @@ public:
                             {over, *this, is_executed, code_, rules_, &gas_left});
   }
 
+  /// Applies the changes of one run to this copy of the contract's tables. They get a
+  /// `change_place` that the ledger never uses, by which `authorship_of` finds their author.
   void keep(const std::vector<change>& changes, std::vector<index_change> entries,
             block_height height, const account_id& author) {
     const change_place place{height, first_replayed_index
@@ -208,7 +213,8 @@ private:
   /// The ledger has no changes at such places.
   static constexpr std::uint32_t first_replayed_index = 1u << 31;
 
-  /// A contract is often frozen until its correction is in force.
+  /// A contract is often frozen until its correction is in force, and would refuse every
+  /// replayed operation. So the replay runs it unfrozen.
   void set_rules(const contracts::contract_set& rules) {
     rules_ = rules.with_frozen(contract_, false);
     const auto ready = code_.prepare(*rules_);
@@ -242,7 +248,8 @@ bool has_outcome(const execution& run, const receipt& expected) {
 }
 
 bool have_same_rows(const std::vector<change>& left, const std::vector<change>& right) {
-  // The salt of a row depends on all that the operation has read.
+  // Rows are compared without their salts. A salt depends on all that the operation has read,
+  // so it can differ although the fields are the same.
   const auto fields_of = [](const change& changed) {
     return changed.after ? as_text(without_salt(*changed.after)) : "";
   };
@@ -259,7 +266,8 @@ public:
       : into_(into), contract_(request.present.declared.name), described_(request.described) {}
 
   void add(const past_operation& past, const execution& was, const execution& would) {
-    // The result of another contract's action could reveal the rows of that contract.
+    // Operations of other contracts are replayed for their writes to our tables, but are not
+    // reported: their results could reveal the rows of those contracts.
     if (!names_contract(past.request, contract_)) return;
     ++into_.replayed;
     for (const auto& step : steps_of(past.request))
@@ -306,7 +314,8 @@ std::set<std::string, std::less<>> replay(findings& into, const replay_request& 
   });
   if (found.empty()) return {};
 
-  // Rows that do not fit the new version may have been corrected since. Then it starts later.
+  // The proposed version may not fit the rows of that time, although they were corrected later.
+  // Then we try again with the newer half of the operations, and so on.
   std::span<const past_operation> operations = found;
   version_run present(name, at_start, others, history.rules),
       proposed(name, at_start, others, history.rules);

@@ -11,7 +11,7 @@
 namespace tallymesh::maintenance {
 
 constexpr std::size_t max_replayed_operations = 2'000;
-/// Of the blocks and batches that are read to find them.
+/// How many bytes of blocks and batches may be read to find these operations.
 constexpr std::size_t max_replayed_bytes = 32 << 20;
 /// An operation that has changed no table of the contract is found only in the newest blocks,
 /// because no index leads to it.

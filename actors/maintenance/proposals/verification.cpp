@@ -107,8 +107,9 @@ contracts::call_facts facts_at(const storage::ledger_head& head,
           .epoch = epoch};
 }
 
-/// Any account that may write can cause these at any time, so they do not speak against the
-/// version. Its change waits for such rows.
+/// True for a duplicate or a missing reference. Any account that may write can cause these at
+/// any time, so they do not speak against the version. Its change waits until such rows are
+/// corrected.
 bool depends_on_other_rows(const contracts::activation_refusal& why) {
   return why.why == contracts::activation_fault::row_does_not_fit
          && (why.cause == to_string(outcome::not_unique)
@@ -119,6 +120,7 @@ void note_waiting(findings& into, const std::string& why) {
   into.note(why + "; after the last vote, it waits until such rows are corrected");
 }
 
+/// Activates the candidate in memory, in `over`, as the last vote would on the chain.
 dry_run_activation activate(const candidate& x, const contracts::contract_set& now,
                             const storage::ledger_head& head, contracts::overlay& over,
                             const contracts::table_source& below, contracts::engine& code,
@@ -141,8 +143,9 @@ void try_steps(findings& into, const candidate& x, const contracts::contract_ent
                contracts::transaction& tx, const storage::ledger_view& ledger,
                const verification_environment& env, std::uint64_t& gas_left) {
   using enum contracts::change_phase;
-  // As `tally bench large` has measured it: a step takes a block, and three times its execution
-  // with storing. Rewriting a row takes a third longer than checking it.
+  // The factors are measured with `tally bench large`. A step takes the time to agree on a
+  // block, and with storing three times as long as its execution here. Rewriting a row takes a
+  // third longer than checking it.
   constexpr double agreement_s = 0.06, work_factor = 3, finishing_factor = 1.3;
   double all_s = 0;
   std::uint64_t checked_rows = 0;
@@ -175,7 +178,8 @@ void try_steps(findings& into, const candidate& x, const contracts::contract_ent
             + " rows were tried, and no operations replayed");
 }
 
-/// A migration that forgets an optional field is valid, so only its results show the mistake.
+/// Runs the migration on the first rows of each table, and notes the fields that lose values. A
+/// migration that forgets an optional field is valid, so only its results show the mistake.
 void note_removed_values(findings& into, const contracts::contract& before,
                          const contracts::contract_entry& after, contracts::engine& code,
                          const contracts::table_source& below, std::uint64_t& gas_left) {
@@ -209,6 +213,8 @@ void note_removed_values(findings& into, const contracts::contract& before,
   gas_left += left;
 }
 
+/// Checks that the existing rows fit the candidate, by activating it in memory. If the tables
+/// are so large that it changes them in steps, only the first step of each is tried.
 void fit_rows(findings& into, const candidate& x, contracts::contract declared,
               const contracts::contract_set& now, const storage::ledger_view& ledger,
               const storage::ledger_head& head, const contracts::table_source& below,
@@ -242,7 +248,8 @@ void fit_rows(findings& into, const candidate& x, contracts::contract declared,
 
 // --- replay
 
-/// Voters must not take a verdict without differences for a test of code that has not run.
+/// Lists the actions that the replay has not covered. Otherwise voters could take "no
+/// differences" for a test of code that has never run.
 void note_not_replayed(findings& into, const contracts::contract& before,
                        const contracts::contract& after,
                        const std::set<std::string, std::less<>>& replayed) {

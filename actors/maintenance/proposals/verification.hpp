@@ -1,6 +1,12 @@
 // Verifies a proposed contract: does it parse, do its tests pass, do existing rows fit, how
 // long will the change take, and would recent operations have had different results? Changes
 // nothing on disk. One thread.
+//
+// The verification runs code that nobody has approved, on real rows, and everyone can read its
+// result. Without care, a member could propose a contract whose migration fails with the
+// content of a secret row as its message, and then read that in the verdict. So rows are used
+// only if the proposer may read all that the code can read. Texts that the code produces from
+// them appear only if all these rows are public.
 #pragma once
 
 #include "actors/machines/contract_executor/machine.hpp"

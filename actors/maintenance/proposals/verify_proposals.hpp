@@ -1,4 +1,4 @@
-// The duty to verify proposed contracts and to submit the result
+// The task that verifies proposed contracts and submits the result
 // (contracts/builtin/mesh/lifecycle.hpp).
 #pragma once
 
@@ -6,8 +6,8 @@
 
 namespace tallymesh::maintenance {
 
-/// Looks at each candidate once, which takes seconds, and keeps what it found until the chain
-/// has it.
+/// Verifies each proposal once, which takes seconds, and keeps the result until the chain has
+/// it.
 duty verify_proposals();
 
 } // namespace tallymesh::maintenance

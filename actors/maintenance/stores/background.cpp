@@ -74,6 +74,7 @@ private:
     return {};
   }
 
+  /// Tells the machine what the stores say now, and carries out what it decides.
   result<void> read_stores() {
     const auto& ledger = *context_.ledger;
     background::stores_read stores{monotonic_ms()};
@@ -149,6 +150,8 @@ private:
 
   // --- work in turns
 
+  /// If the archive fails, the round ends for the machine, but `round_` stays, so that the next
+  /// `erase_round` continues where this one has stopped.
   result<void> erase_for_a_turn() {
     const auto end_ms = monotonic_ms() + turn_ms;
     result<bool> is_done = false;
@@ -178,6 +181,8 @@ private:
     return {};
   }
 
+  /// Tells the machine that a rewrite is over. Lack of space (`too_large`) is no error: the
+  /// machine tries again later.
   result<void> end_rewrite(const result<void>& outcome) {
     rewrite_.reset(); // also removes a copy that is damaged
     progress_ = {};

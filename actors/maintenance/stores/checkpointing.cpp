@@ -14,6 +14,7 @@ namespace checkpoints = contracts::checkpoints;
 
 constexpr std::int64_t checkpoint_turn_ms = 100;
 
+/// Whether a contract is changing in steps, by these rows of mesh.changes.
 bool has_steps(const auto& changes) {
   return std::ranges::any_of(changes, [](const auto& each) {
     return contracts::is_taking_steps(contracts::stored_row(each.row));
@@ -53,7 +54,8 @@ struct recent_checkpoints {
     return recent;
   }
 
-  /// S39.5.
+  /// S39.5: offers peers the certified checkpoints for which this node has computed the same
+  /// digest. Reports one with another digest, unless a newer one matches again.
   void publish(node::context& context) const {
     std::vector<checkpoint_id> served;
     block_height differing = 0;
@@ -106,7 +108,8 @@ public:
     return due;
   }
   bool is_unfinished() const { return is_unfinished_; }
-  /// An idle mesh needs no checkpoint, so blocks tell the time.
+  /// A block wakes the task when the next checkpoint is due. It sets no timer, because an idle
+  /// mesh needs no checkpoint.
   bool has_work_in(const execution& block) const {
     return block.time_ms >= due_ms_ || block.height == 1;
   }
@@ -126,7 +129,8 @@ private:
     return !has_steps(changing);
   }
 
-  /// The newest one, unless it is void (S39.1), and those that are certified. 0: none.
+  /// The checkpoint to hash next; 0 if there is none. Only certified ones and the newest one
+  /// are worth it, and none during which a contract was changing in steps (S39.1).
   result<block_height> next_to_hash(const recent_checkpoints& recent) const {
     for (const auto& [own, certified] : recent.entries) // so that one of them gets finished
       if (own.height == hashing_ && own.chunks == 0) return hashing_;
@@ -141,6 +145,8 @@ private:
     return 0;
   }
 
+  /// One turn of hashing. If nothing is to be hashed, one turn of removing what is older than
+  /// the served checkpoints.
   result<void> work(const recent_checkpoints& recent) {
     TALLYMESH_TRY(hashing_, next_to_hash(recent));
     if (hashing_ == 0 && recent.certified < max_served_checkpoints) return {};

@@ -137,6 +137,7 @@ public:
   deferred_writes(const storage::ledger& ledger, block_height cleared_through)
       : ledger_(ledger), cleared_through_(cleared_through) {}
 
+  /// True if such an operation remains. Only batches up to the cut of the order's block count.
   result<bool> remain_of(const erasure& order) {
     std::optional<std::vector<lane_tip>> cut;
     for (auto& subject : contract_executor::subjects_of_row(order.table, order.key)) {
@@ -155,7 +156,9 @@ public:
   }
 
 private:
-  /// Reads the backlog first, so that an operation which leaves it meanwhile is not missed.
+  /// Whether this batch has deferred operations, or refused ones that no rewrite has covered
+  /// yet. An operation moves from the first group to the second. So this reads the backlog
+  /// first, and cannot miss one that moves meanwhile.
   result<bool> remain_in(const storage::batch_place& place) {
     if (!backlog_) {
       TALLYMESH_TRY(const auto usage, ledger_.blocks.usage());
@@ -191,6 +194,8 @@ public:
 
   /// For the orders that this node has not confirmed, or not since a node was removed.
   result<std::vector<owed>> unattested(const std::vector<bytes>& page) {
+    // A batch whose block this node lacks is in no index, so no round has searched it. While
+    // there is one, all orders wait.
     TALLYMESH_TRY(const bool has_unsearched, // S41.4
                   page.empty() ? false : context_.batches->has_batch_without_block());
     std::vector<owed> found;
@@ -336,7 +341,7 @@ result<std::vector<owed>> erasure_confirmations::due(const node::context& contex
   if (!found.empty() || !is_searching(cleared_through)) return found;
   TALLYMESH_TRY(found, orders.unattested(page_));
   if (!found.empty()) return found;
-  // All duties share the limit of operations that are under way.
+  // All tasks share the limit of operations that are under way.
   TALLYMESH_CHECK(turn_page(context, cleared_through, limit / 2));
   return orders.unattested(page_);
 }

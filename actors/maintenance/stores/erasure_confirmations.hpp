@@ -1,5 +1,17 @@
 // Finds the erasures that this node has carried out, and has not confirmed yet. On the
 // maintenance actor's thread.
+//
+// A confirmation is a signed statement that the data is gone, so it must never come early. An
+// order is confirmed only when all of this holds:
+// - A rewrite has covered it (`cleared_through`).
+// - Each copy that this node answers for has confirmed it.
+// - The node's files have no deferred operation that names the row. Such an operation keeps its
+//   arguments until it is refused, and a later rewrite removes them (S33.8).
+//
+// There can be very many open orders, so they are visited in pages, and each only once. A page
+// stays until the chain has its confirmations. An order that waits for a copy is passed over,
+// and a second search finds it after that copy has confirmed. One that waits for a deferred
+// operation goes into `postponed_`, which is checked each time.
 #pragma once
 
 #include "actors/maintenance/duty.hpp"
@@ -9,7 +21,8 @@
 
 namespace tallymesh::maintenance {
 
-/// All that can let a node attest an order that has waited for others.
+/// The state of the copies and members that an order can wait for. When it changes, orders that
+/// were passed over must be visited again.
 struct awaited_copies {
   struct entry {
     contracts::erasure::copy copy;

@@ -54,6 +54,8 @@ public:
     moments_.emplace(all.front().height, std::move(moment));
     for (const auto& each : all) {
       auto history = contract_executor::history_of(each);
+      // If a row is erased several times in one round, its history should be walked only once.
+      // So a later order replaces an earlier one in `histories_`, but only if it covers it.
       const auto distinction = each.is_earlier_key ? each.identity
                                : history.through.covers_earlier_orders()
                                    ? std::nullopt
@@ -86,8 +88,10 @@ public:
                || names_such_a_row(batch, operation));
   }
 
-  /// Notes for each row that the operation names whether its mention is still needed: for an
-  /// operation that keeps its arguments, or to repeat this round after a crash.
+  /// The key of a row can itself be an erased value, so index entries must go with the
+  /// arguments that caused them. Notes for each row that the operation names whether its entry
+  /// is still needed: for an operation that keeps its arguments, or to repeat this round after
+  /// a crash.
   void note_mentions(const batch& batch, const operation& operation, bool stays,
                      std::map<storage::mention, bool>& is_needed) const {
     for (const auto& row : contract_executor::rows_named_by(operation, *rules_))
@@ -109,6 +113,8 @@ private:
     return moment;
   }
 
+  /// Whether the operation names an erased row and came before the erasure. A later operation
+  /// may store the row anew, and keeps its arguments.
   bool names_such_a_row(const batch& batch, const operation& operation) const {
     return std::ranges::any_of(
         contract_executor::rows_named_by(operation, *rules_), [&](const auto& row) {
@@ -126,13 +132,16 @@ private:
     return false;
   }
 
+  /// Whether the operation was executed after the erasure although it was ordered before. That
+  /// happens if it was deferred.
   bool runs_after(const erasure& order, const batch& ordered_in,
                   const operation& operation) const {
     const auto author = author_of(operation, ordered_in.lane);
     const auto height =
         node::value_or_end(ledger_.receipts.height_of(operation.id, author), "ledger");
     if (height < order.height) return false;
-    // Then it has expired, or the receipt is that of another operation with this id (S42.1).
+    // The receipt is later than the operation was valid. So the operation has expired, or the
+    // receipt belongs to another one with this id (S42.1). It has not run in either case.
     if (node::value_or_end(ledger_.blocks.time_of(height), "ledger") > operation.valid_until_ms)
       return false;
     if (height > order.height) return true;
@@ -146,7 +155,7 @@ private:
   std::multimap<std::pair<node_index, std::uint64_t>, deferred_batch> deferred_; ///< by batch
   std::set<own_id> origins_;
   std::map<std::pair<std::string, bytes>, erasure> orders_;
-  /// By table, key and a place that is equal only if the later order covers the earlier one.
+  /// By table, key and a change that is equal only if the later order covers the earlier one.
   std::map<std::tuple<std::string, bytes, std::optional<change_place>>, storage::history_cursor>
       histories_;
   std::map<block_height, moment> moments_;
@@ -194,6 +203,8 @@ public:
   }
 
 private:
+  /// Takes the next block with orders or erased refusals. When there is none, or the round is
+  /// full, it prepares the searches and goes on to the next phase.
   result<void> collect_orders() {
     TALLYMESH_TRY(const auto found, next_orders(context_, through_));
     const auto ordered_height = found.empty() ? no_height : found.front().height;
@@ -251,6 +262,7 @@ private:
     return {};
   }
 
+  /// Notes a batch to check, unless it is newer than the head at which this round has begun.
   void add_place(const storage::batch_place& place) {
     if (place.second <= seq_of(head_.full_cut, place.first)) places_.insert(place);
   }
@@ -282,7 +294,8 @@ private:
       affected_.note_mentions(batch, operation, !goes, is_needed);
       return goes;
     };
-    // The key of another row can be an erased value. Only the arguments lead to its mention.
+    // The key of another row can be an erased value. Only the arguments lead to the index entry
+    // with that key, so the entry is removed in the same step.
     const auto remove_mentions = [&] {
       std::vector<storage::mention> unwanted;
       for (const auto& [mention, needed] : is_needed)

@@ -1,6 +1,19 @@
 // A round of erasures: deletes the content of many rows from ledger and batch store, in short
-// steps. It stays in the free pages of the files. After a restart, the round begins again. On
-// the maintenance actor's thread.
+// steps. The content stays in the free pages of the files until they are rewritten. On the
+// maintenance actor's thread.
+//
+// The values of a row are in its history, and in the arguments of each operation that wrote it
+// or tried to. A round has these phases:
+// - `collect_orders` takes the orders and erased refusals of the next blocks.
+// - `erase_histories` erases the old versions of the rows, and learns which operations wrote
+//   them.
+// - `find_mentions` finds the batches with other such operations, by the erasure index.
+// - `find_forks` adds the batches at forks of lanes, which no index has.
+// - `erase_arguments` checks each operation in these batches, and then raises `erased_through`.
+//
+// Each phase can be repeated, and only the last step records progress. So after a restart, the
+// round simply begins again. The ledger is synced before any arguments are erased. Otherwise a
+// power loss could take blocks from the ledger that the node could no longer execute.
 #pragma once
 
 #include "actors/runtime/context.hpp"

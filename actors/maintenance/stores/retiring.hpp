@@ -1,4 +1,4 @@
-// The duty that asks for the steps in which old rows and finished deliveries retire (S42.3).
+// The task that asks for the steps in which old rows and finished deliveries retire (S42.3).
 #pragma once
 
 #include "actors/maintenance/duty.hpp"
