@@ -52,6 +52,8 @@ void director::carry_out(const timed_act& x) {
   apply(*x.does);
 }
 
+/// Schedules the end of an act that lasts for `when`. Without a time, the act is not undone
+/// here.
 void director::later(const std::optional<duration>& when, sim::action undo) {
   if (!when) return;
   stage_->at(stage_->now_us() + when->count(), [this, undo = std::move(undo)] {
@@ -384,6 +386,8 @@ void director::submit(const operation& operation, std::uint16_t node) {
   stage_->submit(node, x);
 }
 
+/// Submits an operation to the nodes that are up, and keeps it open until `poll_clients` finds
+/// it executed at an honest one.
 void director::hand_in(const operation& operation, const nodes& to) {
   open_operation x{operation, {}};
   for (const auto node : to)

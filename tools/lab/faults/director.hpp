@@ -1,6 +1,12 @@
 // Runs a script in the simulator: performs and undoes the acts, submits operations like clients
 // that retry, and checks what the simulator does not check itself. Used for one run. One
 // thread.
+//
+// The simulator knows nothing of scripts. It calls `begin` once, and the director then
+// schedules everything on the simulator's clock (`stage`): the acts, their ends, the loads and
+// the checks. After healing no act begins or ends any more, so that a late one cannot disturb
+// the checks. `finish` compares what the clients were told with the ledgers. All randomness
+// comes from the seed, so a run can be repeated.
 #pragma once
 
 #include "tools/lab/faults/history.hpp"
@@ -78,7 +84,7 @@ private:
   line_qualities lines_;
   std::vector<open_operation> open_;
   std::set<std::uint16_t> failing_disks_;
-  /// By node and time.
+  /// Copies of disks for `restore` and `wipe`, by node and by the time of the copy.
   std::map<std::pair<std::uint16_t, duration>, simulation::model_disk> copies_;
   std::set<std::string> not_applied_;
   client_history clients_;

@@ -40,6 +40,7 @@ namespace {
 
 std::string name_of(std::uint16_t node) { return "n" + std::to_string(node + 1); }
 
+/// All ledgers must have the same block at each height, and end at the same height.
 void check_same(const std::vector<ledger_copy>& ledgers, std::vector<finding>& found) {
   std::map<std::uint64_t, std::pair<std::string, std::uint16_t>> first;
   std::map<std::uint64_t, std::vector<std::uint16_t>> by_height;
@@ -65,6 +66,8 @@ void check_same(const std::vector<ledger_copy>& ledgers, std::vector<finding>& f
   found.push_back({check::converged, text});
 }
 
+/// No operation may have run twice. One that was acknowledged must be in the ledger, and one
+/// that was answered as refused must not.
 void check_operations(const client_history& clients, const ledger_copy& ledger,
                       std::vector<finding>& found) {
   std::set<operation_name> ran;

@@ -16,6 +16,7 @@ script without(const script& original, std::size_t first, std::size_t count) {
   reduced.statements.clear();
   std::size_t index = 0;
   for (const auto& each : original.statements) {
+    // The difference is unsigned, so it is huge for statements before `first`.
     if (can_go(each) && index++ - first < count) continue;
     reduced.statements.push_back(each);
   }

@@ -9,7 +9,8 @@ namespace {
 constexpr std::size_t tcp_segment_bytes = 1448;
 constexpr duration min_retransmission_timeout{200'000}; // as in Linux
 constexpr int fast_retransmit_acks = 3;
-/// These take more than 12 s. Nodes close a silent link much earlier.
+/// How often one segment can be lost. That many timeouts take more than 12 s, and nodes close a
+/// silent link much earlier.
 constexpr int max_segment_losses = 6;
 
 } // namespace
@@ -20,6 +21,8 @@ void tcp_stream::lost_segment::retransmit(duration at) {
   duplicate_acks = 0;
 }
 
+/// A later segment has got through, so the receiver repeats its acknowledgement. This first
+/// catches up on the timeouts that have passed, because each retransmission restarts the count.
 void tcp_stream::lost_segment::note_later_segment(duration now, duration round_trip) {
   for (; losses > 0 && sent + timeout <= now; timeout *= 2)
     retransmit(sent + timeout);
@@ -47,6 +50,7 @@ void tcp_stream::send(duration now, std::size_t bytes, duration delay, std::uint
 duration tcp_stream::next_arrival() const {
   const auto& oldest = writes_.front();
   auto sent = oldest.sent;
+  // Each remaining loss costs a timeout, which doubles: 1 + 2 + 4 + ... = 2^losses - 1 in all.
   for (std::size_t i = 0; i < oldest.lost_segments; ++i)
     sent = std::max(sent, lost_[i].sent + lost_[i].timeout * ((1 << lost_[i].losses) - 1));
   return std::max(last_arrival_, sent + oldest.delay);

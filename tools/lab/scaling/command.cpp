@@ -32,6 +32,7 @@ const auto& busiest(const outcome& x) {
 
 std::string percent(double share) { return grouped(std::lround(100 * share)) + " %"; }
 
+/// What limits the throughput: a resource that is busy most of the time, or else waiting.
 std::string bound_of(const outcome& x) {
   const auto& [name, share] = busiest(x);
 
@@ -136,7 +137,8 @@ exit_code run_orders(const options& parameters, const invocation& args) {
     };
     const auto reached = measured.operations_per_s / order_flow::steps_per_order;
     const auto disk_gb = measured.disk_bytes * measured.operations_per_s * day_s / 1e9;
-    // The delays would grow with the length of the run.
+    // An overloaded mesh gets no latencies in the table, because they would only grow with the
+    // length of the run.
     const bool is_overloaded = reached < 0.95 * rate;
     const auto delay = [&](double ms) { return is_overloaded ? "overload" : rounded(ms); };
     lines.push_back({rounded(rate), rounded(reached), delay(measured.p50_ms),

@@ -176,6 +176,8 @@ private:
     tasks_.emplace(std::max(when_us, now_us_), std::move(callback));
   }
 
+  /// Wraps signing and verifying, so that their cost is added to the event that is being
+  /// handled.
   credentials charged(credentials keys) {
     keys.sign = [this, sign = keys.sign](bytes_view message) {
       signatures_us_ += costs_.sign_us;
@@ -394,7 +396,8 @@ private:
 
   // --- clients
 
-  /// No faster than an executor can work; more would only wait in its queue.
+  /// Schedules the next request. Requests are spaced by the time that an executor needs for
+  /// one, because more would only wait in its queue.
   void submit_soon() {
     next_request_us_ = std::max(next_request_us_, now_us_);
     at(next_request_us_, [this] { submit(); });
@@ -453,6 +456,8 @@ private:
 
   // --- results
 
+  /// Ends the warm-up. Work that a resource has queued but not done yet counts for the new
+  /// period.
   void restart_counters() {
     counted_from_us_ = now_us_;
     confirmed_ = messages_ = blocks_ = 0;

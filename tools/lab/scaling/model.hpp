@@ -1,5 +1,10 @@
 // A mesh in virtual time: the real machines of consensus and mempool, with costs
 // for processors, disks and the network (../bench/README.md). Deterministic. Calling thread.
+//
+// One machine cannot run 100 real nodes at their real speed. So the model runs their protocol
+// code, but charges a fixed cost for each signature, message, sync and operation. Each thread
+// and each uplink of a node is a queue that does one thing at a time. The time that these are
+// busy shows what bounds the throughput. Contracts are not executed.
 #pragma once
 
 #include "tools/lab/network_cases.hpp"

@@ -593,6 +593,8 @@ void parser::check_balances_can_be_read() {
        "level1'");
 }
 
+/// Plays the script's `add`, `remove` and `rekey` through, and refuses those that are
+/// impossible at their time.
 void parser::check_members() {
   auto next = script_.founders();
   std::vector<bool> votes(next, true);

@@ -94,8 +94,8 @@ std::vector<std::uint16_t> script::named_by(verb x) const {
   return {found.begin(), found.end()};
 }
 
-/// A removal can come into force before a new node has caught up, unless fewer than 4 would
-/// stay.
+/// Added nodes do not count, because a removal can come into force before a new node has caught
+/// up. But a removal waits if fewer than 4 voters would stay.
 int script::fewest_voters() const {
   const int first = founders();
   return std::max(std::min(first, 4), first - static_cast<int>(named_by(verb::remove).size()));

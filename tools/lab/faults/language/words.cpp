@@ -64,6 +64,7 @@ std::optional<std::uint64_t> to_size(std::string_view x, std::uint64_t max) {
   return bytes <= max ? std::optional(bytes) : std::nullopt;
 }
 
+/// The edit distance (Levenshtein).
 std::size_t distance(std::string_view a, std::string_view b) {
   std::vector<std::size_t> row(b.size() + 1);
   for (std::size_t j = 0; j <= b.size(); ++j)

@@ -2,6 +2,11 @@
 // mesh and is a man in the middle of the node's links: it decrypts the messages, lets the
 // simulator's adversary change, drop and add some, and encrypts them again. Honest nodes cannot
 // notice it. Has its own thread. Public functions: any thread.
+//
+// The alternative would be a tallyd with code for misbehaving, and then the tests would not run
+// the program that is released. Each intercepted link is two TLS sessions, and in each of them
+// this class shows the key of the other node. Only links between an honest and a Byzantine node
+// are intercepted.
 #pragma once
 
 #include "messages/base/result.hpp"

@@ -82,7 +82,7 @@ clients::~clients() {
     each.worker.join();
 }
 
-/// Returns their places in `clients_`.
+/// Adds a client for each gateway of a shared account. Returns their indexes in `clients_`.
 std::vector<std::size_t> clients::add_clients(const account_gateways& account) {
   std::vector<std::size_t> indexes;
   for (const auto& [node, target] : account) {

@@ -2,6 +2,10 @@
 // shared load, each with its own thread. They submit the operations of the load, repeat them
 // until a node answers that they are final, and record everything. The receipt of a call starts
 // the next call of its round. Public functions: any thread.
+//
+// An operation is planned, then unanswered, and then acknowledged or refused. It keeps its id
+// in all repetitions, as with a real client that has lost its connection. That is what lets the
+// run check that it is executed exactly once. Answers of Byzantine nodes are not believed.
 #pragma once
 
 #include "tools/client/connection.hpp"

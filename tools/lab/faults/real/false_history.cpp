@@ -4,7 +4,8 @@
 
 namespace tallymesh::faults {
 
-/// All digests stay valid. False if the answer has nothing to withhold.
+/// Pretends that all rows in the answer were erased. All digests stay valid, so the receiver
+/// cannot notice it from this answer alone. False if the answer has nothing to withhold.
 static bool withhold_rows(fetched_history& answer) {
   if (answer.item.type == history_item::kind::chunk) {
     auto chunk = decode<checkpoint_chunk>(answer.part);
@@ -34,7 +35,8 @@ bool history_falsifier::concerns(const wire_message& message) {
          || std::holds_alternative<fetched_history>(message);
 }
 
-/// Mostly with the true checkpoint, because only then is the node asked for chunks.
+/// Offers an invented checkpoint, or none at all. Beside the invented one it offers the true
+/// one, because only then is the node asked for chunks.
 void history_falsifier::falsify_offer(std::vector<checkpoint_id>& served) {
   if (served.empty() || chance_.chance(100)) return served.clear();
   auto invented = served.back();
@@ -48,7 +50,8 @@ std::optional<wire_message> history_falsifier::falsify(wire_message answer) {
     return answer;
   }
   auto& fetched = std::get<fetched_history>(answer);
-  // The receiver stops asking after any other lie.
+  // Withholding rows is the most frequent lie, because the receiver stops asking after any
+  // other.
   if (fetched.part.empty() || (chance_.chance(700) && withhold_rows(fetched))) return answer;
   if (chance_.chance(200)) return std::nullopt;
   fetched.part[chance_.below(fetched.part.size())] ^= 1;

@@ -566,7 +566,8 @@ void real_run::wipe(const act& action, const node_numbers& targets) {
   }
 }
 
-/// Later acts wait, because a node that is wiped too early would execute all blocks.
+/// Waits until the checkpoint is certified, and so delays later acts. A node that is wiped
+/// before that would execute all blocks instead of joining.
 void real_run::order_checkpoint(std::uint16_t node) {
   const auto done = run_tally(mesh_->directory(), {"node", "checkpoint", "--now", "--timeout",
                                                    "120", "--node", mesh_->name_of(node)});
@@ -777,6 +778,8 @@ std::vector<real_run::place> real_run::heights_in_the_end() {
   return found;
 }
 
+/// Empty if all operations are acknowledged, all honest nodes have the same height, and no
+/// change of members or join is under way. It then notes the heights in `settled_`.
 std::string real_run::why_not_settled() {
   if (!decisions_.empty()) return "a decision is not made; the last vote got: " + last_vote_;
   if (const auto open = clients_->open(); open > 0)

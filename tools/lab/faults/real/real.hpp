@@ -1,6 +1,12 @@
 // Runs a fault script on tallyd processes in real time. Proxies control the lines between them,
 // and a preloaded library controls their disks and clocks. At the end, compares what clients
 // were told with all ledgers, read over REST. Main thread.
+//
+// A run has these phases: it starts the mesh, plays the script, heals all faults, waits until
+// all operations are final on all nodes, and checks the ledgers. Acts wait in one queue of
+// timers, so whatever blocks this thread delays them. Real time makes a busy machine look like
+// a stalled mesh. So deadlines are extended with the load (pace.hpp), and a check that holds
+// late is reported as slow, not as failed.
 #pragma once
 
 #include "messages/base/result.hpp"

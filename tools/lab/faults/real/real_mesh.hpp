@@ -1,5 +1,9 @@
 // The tallyd processes of one run: created by `tally init`, connected by our lines, each with
 // the preloaded library. The destructor ends them. Main thread.
+//
+// A node takes the addresses of its peers from genesis. So each process gets its own copy of
+// genesis, in which the address of each peer is a port of `lines`. Addresses are not part of
+// the chain's identity, so the nodes still form one mesh.
 #pragma once
 
 #include "tools/client/connection.hpp"
