@@ -33,8 +33,8 @@ using serve_atom = caf::atom_constant<caf::atom("serve")>;
 /// The operations of executed blocks that are not stored yet.
 class unstored_ids {
 public:
-  void add(node::execution_ptr x, receipt_set ids) {
-    blocks_.push_back({std::move(x), std::move(ids)});
+  void add(node::execution_ptr block, receipt_set ids) {
+    blocks_.push_back({std::move(block), std::move(ids)});
   }
   void stored(block_height through) {
     while (!blocks_.empty() && blocks_.front().execution->height <= through)
@@ -84,13 +84,13 @@ struct actor_state {
   execution_reader reader;
   bool serves_later = false; ///< serve_atom is on its way
 };
-value_map describe(const actor_state& x) {
+value_map describe(const actor_state& state) {
   value_map out;
-  put(out, "executed_height", value(static_cast<std::int64_t>(x.height)));
-  put(out, "execution", x.execution.hex());
-  put(out, "blocks_waiting", value(static_cast<std::int64_t>(x.waiting.size())));
-  put(out, "blocks_not_stored_yet", value(static_cast<std::int64_t>(x.ahead.blocks())));
-  put(out, "bytes_not_stored_yet", value(static_cast<std::int64_t>(x.ahead.size_bytes())));
+  put(out, "executed_height", value(static_cast<std::int64_t>(state.height)));
+  put(out, "execution", state.execution.hex());
+  put(out, "blocks_waiting", value(static_cast<std::int64_t>(state.waiting.size())));
+  put(out, "blocks_not_stored_yet", value(static_cast<std::int64_t>(state.ahead.blocks())));
+  put(out, "bytes_not_stored_yet", value(static_cast<std::int64_t>(state.ahead.size_bytes())));
   return out;
 }
 using self_ptr = introspector::inspected_actor<actor_state>*;
@@ -392,13 +392,13 @@ void serve(self_ptr self) {
   self->delayed_send(self, std::chrono::microseconds(*wait_us), serve_atom::value);
 }
 
-void take_answer(self_ptr self, node_index sender, const fetched_execution& x) {
+void take_answer(self_ptr self, node_index sender, const fetched_execution& answer) {
   auto& state = self->state;
   if (!state.epoch->newest.find(sender) || sender != state.only_witness.value_or(sender))
     return;
-  const auto questions = state.fetch->take(sender, x);
+  const auto questions = state.fetch->take(sender, answer);
   ask(self, questions);
-  if (!questions.empty() && x.height == state.fetch->height()) {
+  if (!questions.empty() && answer.height == state.fetch->height()) {
     ++state.fetch_steps;
     ask_later(self);
   }
@@ -438,10 +438,11 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
         begin_epoch(self->state);
         execute_waiting(self);
       },
-      [=](consensus::deliver& x) {
+      [=](consensus::deliver& delivery) {
         auto& state = self->state;
-        TALLYMESH_INVARIANT(x.block->content.height == state.height + state.waiting.size() + 1);
-        state.waiting.push_back(std::move(x));
+        TALLYMESH_INVARIANT(delivery.block->content.height
+                            == state.height + state.waiting.size() + 1);
+        state.waiting.push_back(std::move(delivery));
         execute_waiting(self);
       },
       [=](node::epoch_atom) { begin_epoch(self->state); },

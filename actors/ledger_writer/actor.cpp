@@ -27,12 +27,13 @@ struct actor_state {
   bool flush_due = false, is_head_due = false, is_merge_due = false;
   caf::actor_clock::time_point drain_at{};
 };
-value_map describe(const actor_state& x) {
+value_map describe(const actor_state& state) {
   value_map out;
-  put(out, "blocks_waiting", value(static_cast<std::int64_t>(x.waiting.size())));
+  put(out, "blocks_waiting", value(static_cast<std::int64_t>(state.waiting.size())));
   put(out, "first_waiting",
-      x.waiting.empty() ? value()
-                        : value(static_cast<std::int64_t>(x.waiting.front().result->height)));
+      state.waiting.empty()
+          ? value()
+          : value(static_cast<std::int64_t>(state.waiting.front().result->height)));
   return out;
 }
 using self_ptr = introspector::inspected_actor<actor_state>*;
@@ -191,9 +192,9 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
         rewire(self, wired);
         merge_later(self);
       },
-      [=](const node::commit_ptr& x) {
+      [=](const node::commit_ptr& commit) {
         auto& state = self->state;
-        state.waiting.push_back(std::move(*x));
+        state.waiting.push_back(std::move(*commit));
         if (state.flush_due) return;
         state.flush_due = true;
         self->send(self, node::flush_atom::value); // after the commits in the mailbox

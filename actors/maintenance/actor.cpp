@@ -48,21 +48,21 @@ struct actor_state {
   bool flush_due = false;
   bool continue_due = false; ///< a task is unfinished, and the maintenance actor rests
 };
-value_map describe(const actor_state& x) {
+value_map describe(const actor_state& state) {
   value_map out;
-  put(out, "duties", value(static_cast<std::int64_t>(x.duties.size())));
+  put(out, "duties", value(static_cast<std::int64_t>(state.duties.size())));
   put(out, "due",
-      value(static_cast<std::int64_t>(std::count(x.due.begin(), x.due.end(), true))));
+      value(static_cast<std::int64_t>(std::count(state.due.begin(), state.due.end(), true))));
   return out;
 }
 using self_ptr = introspector::inspected_actor<actor_state>*;
 
 settings machine_settings(const node::context& context) {
-  settings x;
-  x.chain = context.genesis().chain;
-  x.self = context.self();
-  x.account = node_account;
-  return x;
+  settings configuration;
+  configuration.chain = context.genesis().chain;
+  configuration.self = context.self();
+  configuration.account = node_account;
+  return configuration;
 }
 
 /// Schedules a pass. It is queued behind the waiting messages, so that it covers many blocks.
@@ -92,14 +92,14 @@ void submit(self_ptr self, std::vector<operation> operations) {
   std::vector<operation_id> ids;
   for (const auto& each : operations)
     ids.push_back(each.id);
-  auto x = std::make_shared<node::submission>();
-  x->operations = std::move(operations);
-  x->answer = [to = caf::actor_cast<caf::actor>(self),
-               ids = std::move(ids)](const std::vector<mempool::admission>& verdicts) {
+  auto submission = std::make_shared<node::submission>();
+  submission->operations = std::move(operations);
+  submission->answer = [to = caf::actor_cast<caf::actor>(self),
+                        ids = std::move(ids)](const std::vector<mempool::admission>& verdicts) {
     caf::anon_send(to, answered_atom::value,
                    std::make_shared<const admission_answer>(admission_answer{ids, verdicts}));
   };
-  self->send(self->state.wired->core.mempool, node::submission_ptr(std::move(x)));
+  self->send(self->state.wired->core.mempool, node::submission_ptr(std::move(submission)));
 }
 
 void set_alarm(self_ptr self) {
@@ -217,21 +217,21 @@ void look(self_ptr self) {
 /// Marks the tasks to which a stored block gives work. The ledger writer skips blocks while
 /// this actor is busy (block_feed.hpp). After such a gap any table may have changed, so all are
 /// due.
-void learn(self_ptr self, const execution& x) {
+void learn(self_ptr self, const execution& block) {
   auto& state = self->state;
-  const bool has_gap = std::exchange(state.height, x.height) + 1 != x.height;
+  const bool has_gap = std::exchange(state.height, block.height) + 1 != block.height;
   if (has_gap)
     state.machine->missed_blocks(
         [&](const operation_id& id) { return fate_of(*state.context, id); });
-  bool any = state.machine->executed(x) || has_gap;
+  bool any = state.machine->executed(block) || has_gap;
   if (any) state.due.assign(state.due.size(), true);
   const auto has_changed = [&](const std::string& table) {
-    return std::ranges::any_of(x.changes,
+    return std::ranges::any_of(block.changes,
                                [&](const change& each) { return each.table == table; });
   };
   for (std::size_t i = 0; i < state.duties.size(); ++i) {
     if (!has_gap && std::ranges::none_of(state.duties[i].tables, has_changed)
-        && !state.duties[i].has_work_in(x))
+        && !state.duties[i].has_work_in(block))
       continue;
     state.duties[i].on_change();
     any = state.due[i] = true;
@@ -265,8 +265,8 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
         pass_on(self, background::actors_restarted{});
       },
       [=](const node::execution_ptr& x) { learn(self, *x); },
-      [=](answered_atom, const answer_ptr& x) {
-        self->state.machine->answered(x->ids, x->verdicts, node::now().wall_ms);
+      [=](answered_atom, const answer_ptr& answer) {
+        self->state.machine->answered(answer->ids, answer->verdicts, node::now().wall_ms);
         set_alarm(self);
       },
       [=](node::alarm_atom, std::int64_t at_ms) {

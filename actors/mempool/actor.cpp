@@ -63,13 +63,13 @@ recovered load(const actor_state& state, const settings& configuration) {
   return recovered;
 }
 
-void serve(self_ptr self, const serve_batches& x) {
+void serve(self_ptr self, const serve_batches& order) {
   const auto& state = self->state;
-  auto found = state.context->batches->descend(x.request.tip, x.request.after_seq,
+  auto found = state.context->batches->descend(order.request.tip, order.request.after_seq,
                                                limits::max_served_bytes, node::served_batches,
                                                storage::batch_store::contents::sealed);
-  if (found) return state.peers.send(self, x.to, fetched_batches{std::move(*found)});
-  node::serve_from_archive(self, x.to, x.request, found.error());
+  if (found) return state.peers.send(self, order.to, fetched_batches{std::move(*found)});
+  node::serve_from_archive(self, order.to, order.request, found.error());
 }
 
 /// S15: stores all waiting batches in one commit, then carries out the other effects.
@@ -84,15 +84,15 @@ void flush(self_ptr self) {
               overload{
                   node::common_effects(self),
                   [](persist&) {},
-                  [&](admitted& x) {
-                    const auto at = state.clients.find(x.ticket);
-                    at->second.answer(x.verdicts);
+                  [&](admitted& answer) {
+                    const auto at = state.clients.find(answer.ticket);
+                    at->second.answer(answer.verdicts);
                     state.clients.erase(at);
                   },
                   [&](serve_batches& x) { serve(self, x); },
-                  [&](evidence_found& x) {
-                    node::keep_evidence(context, x.proof);
-                    self->send(state.wired->core.consensus, std::move(x));
+                  [&](evidence_found& found) {
+                    node::keep_evidence(context, found.proof);
+                    self->send(state.wired->core.consensus, std::move(found));
                   },
                   [&](auto& x) { self->send(state.wired->core.consensus, std::move(x)); },
               });
@@ -148,12 +148,14 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context,
           [=](fork_evidence& message, epoch_number epoch) { receive(self, message, epoch); },
           [=](carry_request& message, epoch_number epoch) { receive(self, message, epoch); },
           // From the actors of this node.
-          [=](const node::submission_ptr& x) {
+          [=](const node::submission_ptr& submission) {
             auto& state = self->state;
-            state.clients.emplace(++state.last_ticket,
-                                  actor_state::client{x->answer, x->operations.size()});
-            node::apply(self, operations_submitted{state.last_ticket, std::move(x->operations),
-                                                   x->is_ordered});
+            state.clients.emplace(
+                ++state.last_ticket,
+                actor_state::client{submission->answer, submission->operations.size()});
+            node::apply(self, operations_submitted{state.last_ticket,
+                                                   std::move(submission->operations),
+                                                   submission->is_ordered});
           },
           [=](cut_wanted& x) { node::apply(self, std::move(x)); },
           [=](batches_wanted& x) { node::apply(self, std::move(x)); },

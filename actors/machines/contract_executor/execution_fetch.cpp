@@ -135,13 +135,13 @@ result<void> may_follow(const execution& fetched, const digest& block, const dig
 
 fetched_execution answer_of(const fetch_execution& question, const digest& execution,
                             std::uint32_t erased, bytes_view encoded) {
-  fetched_execution x{question.height, execution, erased, encoded.size(), 0, {}};
-  x.offset = std::min<std::uint64_t>(question.offset, encoded.size());
+  fetched_execution answer{question.height, execution, erased, encoded.size(), 0, {}};
+  answer.offset = std::min<std::uint64_t>(question.offset, encoded.size());
   const auto size =
-      std::min<std::uint64_t>(encoded.size() - x.offset, limits::max_execution_part_bytes);
-  const auto part = encoded.subspan(x.offset, size);
-  x.part.assign(part.begin(), part.end());
-  return x;
+      std::min<std::uint64_t>(encoded.size() - answer.offset, limits::max_execution_part_bytes);
+  const auto part = encoded.subspan(answer.offset, size);
+  answer.part.assign(part.begin(), part.end());
+  return answer;
 }
 
 // --- serving_queue

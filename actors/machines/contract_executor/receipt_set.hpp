@@ -11,7 +11,7 @@ namespace tallymesh::contract_executor {
 class receipt_set {
 public:
   void reserve(std::size_t count) { keys_.reserve(count); }
-  void add(const receipt& x) { keys_.insert({&x.id, &x.author}); }
+  void add(const receipt& executed) { keys_.insert({&executed.id, &executed.author}); }
   bool contains(const account_id& author, const operation_id& id) const {
     return keys_.contains({&id, &author});
   }

@@ -30,8 +30,8 @@ bool speaks_of_the_disk(std::string_view text) {
 
 /// True if the node has ended the TLS handshake when it saw the operator's key. So it is
 /// running.
-bool refuses_key(const node_facts& x) {
-  return x.trouble.find("refused us: TLS") != std::string::npos;
+bool refuses_key(const node_facts& facts) {
+  return facts.trouble.find("refused us: TLS") != std::string::npos;
 }
 
 std::string listed(const std::vector<std::pair<std::string, std::string>>& nodes) {
@@ -147,41 +147,42 @@ private:
   }
 
   /// An observer gets the same findings as a voter, but none of them stops the mesh.
-  void look_at_observer(const node_facts& x) {
-    look_at(x);
-    std::erase_if(lost_, [&](const auto& each) { return each.first == x.name; });
+  void look_at_observer(const node_facts& facts) {
+    look_at(facts);
+    std::erase_if(lost_, [&](const auto& each) { return each.first == facts.name; });
     for (auto& each : out_.findings)
-      if (each.node == x.name) each.severity = std::max(each.severity, weight::harms);
+      if (each.node == facts.name) each.severity = std::max(each.severity, weight::harms);
   }
 
-  void look_at_expiries(const node_facts& x) {
-    for (const auto& each : x.tree.expiring) {
+  void look_at_expiries(const node_facts& facts) {
+    for (const auto& each : facts.tree.expiring) {
       const auto &account = each.account, &day = each.day;
       if (!account.empty())
-        add(weight::note, x.name, "token_expires", {{"account", account}, {"day", day}});
+        add(weight::note, facts.name, "token_expires", {{"account", account}, {"day", day}});
       else if (each.expired)
-        add(weight::harms, x.name, "certificate_expired", {{"day", day}});
+        add(weight::harms, facts.name, "certificate_expired", {{"day", day}});
       else
-        add(weight::note, x.name, "certificate_expires", {{"day", day}});
+        add(weight::note, facts.name, "certificate_expires", {{"day", day}});
     }
-    for (const auto& each : x.tree.stale_tokens)
-      add(weight::note, x.name, "token_stale", {{"account", each.account}, {"day", each.day}});
+    for (const auto& each : facts.tree.stale_tokens)
+      add(weight::note, facts.name, "token_stale",
+          {{"account", each.account}, {"day", each.day}});
   }
 
-  void look_at_erasure(const node_facts& x) {
-    const auto& now = x.tree.erasure;
-    if (now.rows > 0) add(weight::note, x.name, "erasure_rows", {{"rows", now.rows}});
+  void look_at_erasure(const node_facts& facts) {
+    const auto& now = facts.tree.erasure;
+    if (now.rows > 0) add(weight::note, facts.name, "erasure_rows", {{"rows", now.rows}});
     if (!now.lack_of_space.empty())
-      add(weight::harms, x.name, "erasure_lacks_space", {{"reason", now.lack_of_space}});
+      add(weight::harms, facts.name, "erasure_lacks_space", {{"reason", now.lack_of_space}});
     else if (now.awaits_archive)
-      add(weight::note, x.name, "erasure_awaits_archive", {});
+      add(weight::note, facts.name, "erasure_awaits_archive", {});
     else if (now.awaits_backup)
-      add(weight::note, x.name, "erasure_awaits_backup", {});
+      add(weight::note, facts.name, "erasure_awaits_backup", {});
     else if (now.is_rewriting)
-      add(weight::note, x.name, "erasure_rewrites",
+      add(weight::note, facts.name, "erasure_rewrites",
           {{"percent", now.copied_percent}, {"files", now.files}});
     else if (now.files > 0 && now.rows == 0)
-      add(weight::note, x.name, "erasure_waits", {});
+      add(weight::note, facts.name, "erasure_waits", {});
   }
 
   /// All nodes read the open erasures from the same tables, so the newest report is enough.
@@ -198,18 +199,18 @@ private:
     }
   }
 
-  void look_at_upgrade(const node_facts& x) {
-    const auto& now = x.tree.upgrade;
+  void look_at_upgrade(const node_facts& facts) {
+    const auto& now = facts.tree.upgrade;
     if (now.unsupported_version > 0)
-      add(weight::harms, x.name, "release_lacks_version",
+      add(weight::harms, facts.name, "release_lacks_version",
           {{"release", now.release}, {"version", now.unsupported_version}});
     for (const auto& peer : now.incompatible) // any peer can claim this
-      add(weight::note, x.name, peer.is_newer ? "release_too_old" : "release_too_new",
+      add(weight::note, facts.name, peer.is_newer ? "release_too_old" : "release_too_new",
           {{"release", now.release}, {"peer", peer.node}, {"other", peer.release}});
     if (!now.lack_of_space.empty())
-      add(weight::harms, x.name, "conversion_lacks_space", {{"reason", now.lack_of_space}});
+      add(weight::harms, facts.name, "conversion_lacks_space", {{"reason", now.lack_of_space}});
     else if (now.files > 0)
-      add(weight::note, x.name, "converting",
+      add(weight::note, facts.name, "converting",
           {{"percent", now.converted_percent}, {"files", now.files}});
   }
 
@@ -239,9 +240,9 @@ private:
   }
 
   /// All nodes count the same keys, so the first one that has findings is enough.
-  void look_at_keys(const node_facts& x) {
-    if (x.tree.encryption.empty() || std::exchange(has_seen_keys_, true)) return;
-    for (const auto& field : x.tree.encryption) {
+  void look_at_keys(const node_facts& facts) {
+    if (facts.tree.encryption.empty() || std::exchange(has_seen_keys_, true)) return;
+    for (const auto& field : facts.tree.encryption) {
       if (field.lost > 0)
         add(weight::note, "", "keys_lost", {{"field", field.field}, {"keys", field.lost}});
       for (const auto& each : field.nodes) {
@@ -256,12 +257,12 @@ private:
     }
   }
 
-  void look_at_evidence(const node_facts& x) {
+  void look_at_evidence(const node_facts& facts) {
     for (const auto& node : nodes_)
-      if (std::ranges::count(x.tree.contradicting, node.name) > 0
+      if (std::ranges::count(facts.tree.contradicting, node.name) > 0
           && accused_.insert(node.name).second)
         add(weight::harms, node.name, "contradicts",
-            {{"node", node.name}, {"witness", x.name}});
+            {{"node", node.name}, {"witness", facts.name}});
   }
 
   void look_at_absent(const node_facts& facts) {
@@ -310,8 +311,8 @@ private:
   }
 
   /// Why a core actor of this node is blocked; empty if none is.
-  static std::string stuck_core(const node_facts& x) {
-    for (const auto& actor : x.tree.actors) {
+  static std::string stuck_core(const node_facts& facts) {
+    for (const auto& actor : facts.tree.actors) {
       if (actor.family != "core actors") continue;
       const auto& name = actor.name;
       if (actor.paused) return name + " is paused";
@@ -356,59 +357,61 @@ private:
   }
 
   /// Core actors restart together, so they get one line.
-  void note_restarts(const node_facts& x) {
+  void note_restarts(const node_facts& facts) {
     std::set<std::string> reported;
-    for (const auto& actor : x.tree.actors) {
+    for (const auto& actor : facts.tree.actors) {
       const auto restarts = actor.restarts;
       const auto& family = actor.family;
-      const bool is_recent = actor.since_ms > x.tree.now_ms - restart_note_ms;
+      const bool is_recent = actor.since_ms > facts.tree.now_ms - restart_note_ms;
       if (restarts == 0 || !is_recent || !reported.insert(family).second) continue;
       const bool core = family == "core actors";
-      add(weight::note, x.name, core ? "core_restarted" : "actor_restarted",
+      add(weight::note, facts.name, core ? "core_restarted" : "actor_restarted",
           {{"actor", actor.name}, {"times", restarts}, {"reason", actor.last_exit}});
     }
   }
 
-  void look_at_disk(const node_facts& x) {
-    const auto& disk = x.ledger.disk;
+  void look_at_disk(const node_facts& facts) {
+    const auto& disk = facts.ledger.disk;
     const auto room = disk.free_bytes.value_or(-1);
     if (room >= 0 && room < little_room)
-      add(weight::harms, x.name, "disk_low",
+      add(weight::harms, facts.name, "disk_low",
           {{"megabytes", room / 1'000'000}, {"directory", disk.directory}});
     else if (const auto days = disk.days_until(0); days < disk_warning_days)
-      add(days < disk_alarm_days ? weight::harms : weight::note, x.name, "disk_fills",
+      add(days < disk_alarm_days ? weight::harms : weight::note, facts.name, "disk_fills",
           {{"days", days}, {"megabytes", disk.bytes_per_day.value_or(0) / 1'000'000}});
-    else if (disk.days_until_no_rewrite() < disk_warning_days && !x.tree.erasure.is_rewriting)
-      add(weight::note, x.name, "disk_tight",
+    else if (disk.days_until_no_rewrite() < disk_warning_days
+             && !facts.tree.erasure.is_rewriting)
+      add(weight::note, facts.name, "disk_tight",
           {{"megabytes", disk.rewrite_bytes() / 1'000'000}, {"free", room / 1'000'000}});
     if (const auto days =
-            (x.ledger.now_ms - disk.last_backup_ms.value_or(x.ledger.now_ms)) / 86'400'000;
+            (facts.ledger.now_ms - disk.last_backup_ms.value_or(facts.ledger.now_ms))
+            / 86'400'000;
         days > max_backup_days)
-      add(weight::note, x.name, "backup_old", {{"days", days}});
-    const auto& archive = x.ledger.archive;
-    if (const auto& checkpoint = x.ledger.checkpoint; checkpoint.differs > 0)
-      add(weight::harms, x.name, "checkpoint_differs", {{"height", checkpoint.differs}});
+      add(weight::note, facts.name, "backup_old", {{"days", days}});
+    const auto& archive = facts.ledger.archive;
+    if (const auto& checkpoint = facts.ledger.checkpoint; checkpoint.differs > 0)
+      add(weight::harms, facts.name, "checkpoint_differs", {{"height", checkpoint.differs}});
     else if (checkpoint.joining > 0)
-      add(weight::note, x.name, "joining",
+      add(weight::note, facts.name, "joining",
           {{"height", checkpoint.joining}, {"percent", checkpoint.joined_percent}});
-    if (const auto height = x.ledger.history.stuck_at; height > 0)
-      add(weight::harms, x.name, "history_stuck", {{"height", height}});
+    if (const auto height = facts.ledger.history.stuck_at; height > 0)
+      add(weight::harms, facts.name, "history_stuck", {{"height", height}});
     else if (archive.missing_blocks > 0)
-      add(weight::note, x.name, "fetching_history", {{"blocks", archive.missing_blocks}});
+      add(weight::note, facts.name, "fetching_history", {{"blocks", archive.missing_blocks}});
     if (archive.damaged > 0)
-      add(weight::harms, x.name, "archive_damaged",
+      add(weight::harms, facts.name, "archive_damaged",
           {{"segments", archive.damaged}, {"name", archive.first_damaged}});
     if (!archive.problem.empty())
-      add(weight::harms, x.name, "archive_failing", {{"reason", archive.problem}});
+      add(weight::harms, facts.name, "archive_failing", {{"reason", archive.problem}});
   }
 
-  void look_at_mempool(const node_facts& x) {
-    if (const auto missing = x.mempool.missing; missing > 0)
-      add(weight::note, x.name, "fetching", {{"batches", missing}});
-    const auto queued = x.mempool.queued_operations,
-               max_queued = x.mempool.max_queued_operations;
+  void look_at_mempool(const node_facts& facts) {
+    if (const auto missing = facts.mempool.missing; missing > 0)
+      add(weight::note, facts.name, "fetching", {{"batches", missing}});
+    const auto queued = facts.mempool.queued_operations,
+               max_queued = facts.mempool.max_queued_operations;
     if (max_queued > 0 && queued * 10 > max_queued * 9)
-      add(weight::harms, x.name, "queue_full", {{"operations", queued}});
+      add(weight::harms, facts.name, "queue_full", {{"operations", queued}});
   }
 
   /// All nodes know what the voters hold, so one report is enough.
@@ -522,10 +525,10 @@ private:
   }
 
   /// The number of other voters that take part and have a link to this node.
-  std::size_t links_of(const node_facts& x, const std::set<std::string>& missing) const {
-    const auto cuts = cut_.find(x.name);
+  std::size_t links_of(const node_facts& facts, const std::set<std::string>& missing) const {
+    const auto cuts = cut_.find(facts.name);
     return std::ranges::count_if(nodes_, [&](const node_facts& other) {
-      return other.is_voter && other.name != x.name && !missing.contains(other.name)
+      return other.is_voter && other.name != facts.name && !missing.contains(other.name)
              && (cuts == cut_.end() || !cuts->second.contains(other.name));
     });
   }
@@ -611,11 +614,12 @@ private:
   }
 
   /// What the node has been waiting for, if that is for too long.
-  static std::optional<std::string> waits_for(const node_facts& x) {
-    if (x.consensus.pending
-        && (x.consensus.work_for_ms.value_or(0) > 1000 || x.consensus.views_given_up > 0))
-      return x.consensus.waiting_for;
-    if (x.mempool.oldest_queued_ms > max_queued_ms)
+  static std::optional<std::string> waits_for(const node_facts& facts) {
+    if (facts.consensus.pending
+        && (facts.consensus.work_for_ms.value_or(0) > 1000
+            || facts.consensus.views_given_up > 0))
+      return facts.consensus.waiting_for;
+    if (facts.mempool.oldest_queued_ms > max_queued_ms)
       return "the other nodes to store its batches";
     return std::nullopt;
   }

@@ -215,12 +215,13 @@ constexpr wording wordings[] = {
     {"not_compared", "{reason}"},
 };
 
-std::string in_english(std::string_view name, const value& x) {
+std::string in_english(std::string_view name, const value& parameter) {
   if (name == "for_ms")
-    return text::duration_text(std::chrono::milliseconds(*x.as<std::int64_t>()));
-  if (name == "at_least") return *x.as<bool>() ? "at least " : "";
-  if (name == "times") return x.to_text() == "1" ? "once" : x.to_text() + " times";
-  return x.to_text();
+    return text::duration_text(std::chrono::milliseconds(*parameter.as<std::int64_t>()));
+  if (name == "at_least") return *parameter.as<bool>() ? "at least " : "";
+  if (name == "times")
+    return parameter.to_text() == "1" ? "once" : parameter.to_text() + " times";
+  return parameter.to_text();
 }
 
 std::string filled(std::string_view pattern, const finding::parameter_list& with) {
@@ -228,10 +229,10 @@ std::string filled(std::string_view pattern, const finding::parameter_list& with
   for (auto open = pattern.find('{'); open != pattern.npos; open = pattern.find('{')) {
     const auto close = pattern.find('}');
     const auto name = pattern.substr(open + 1, close - open - 1);
-    const auto given =
+    const auto parameter =
         std::ranges::find_if(with, [&](const auto& x) { return x.first == name; });
-    TALLYMESH_INVARIANT(given != with.end());
-    out.append(pattern.substr(0, open)).append(in_english(name, given->second));
+    TALLYMESH_INVARIANT(parameter != with.end());
+    out.append(pattern.substr(0, open)).append(in_english(name, parameter->second));
     pattern.remove_prefix(close + 1);
   }
   return out.append(pattern);
@@ -239,8 +240,8 @@ std::string filled(std::string_view pattern, const finding::parameter_list& with
 
 } // namespace
 
-std::string_view to_string(weight x) {
-  return x == weight::stops ? "stops" : x == weight::harms ? "harms" : "note";
+std::string_view to_string(weight severity) {
+  return severity == weight::stops ? "stops" : severity == weight::harms ? "harms" : "note";
 }
 
 finding make_finding(weight severity, std::string node, std::string_view code,

@@ -7,7 +7,7 @@
 namespace tallymesh::health {
 
 enum class weight { stops, harms, note };
-std::string_view to_string(weight x);
+std::string_view to_string(weight severity);
 
 struct finding {
   using parameter_list = std::vector<std::pair<std::string_view, value>>;

@@ -86,10 +86,10 @@ void machine::answered(const std::vector<operation_id>& ids,
       at->second = now_ms + set_.retry_ms;
 }
 
-bool machine::executed(const execution& x) {
+bool machine::executed(const execution& block) {
   const account_id own{set_.account, set_.self};
   bool refused = false;
-  for (const auto& each : x.receipts)
+  for (const auto& each : block.receipts)
     if (each.author == own && under_way_.erase(each.id) > 0) refused |= !each.ok();
   return refused;
 }

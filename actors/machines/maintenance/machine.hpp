@@ -66,7 +66,7 @@ public:
                 const std::vector<mempool::admission>& verdicts, std::int64_t now_ms);
   /// Takes a stored block. True if it has refused an operation of this node. Then the tasks
   /// must run again, because no table has changed that would cause it.
-  bool executed(const execution& x);
+  bool executed(const execution& block);
   /// Replaces `executed` for blocks that the maintenance actor did not get. All tasks must run
   /// again.
   void missed_blocks(const fate& known);

@@ -21,9 +21,10 @@ enum class admission : std::uint8_t {
 };
 
 /// The operation can be accepted later.
-constexpr bool is_temporary(admission x) {
-  return x == admission::overloaded || x == admission::deferred || x == admission::over_budget
-         || x == admission::over_share || x == admission::over_limit;
+constexpr bool is_temporary(admission verdict) {
+  return verdict == admission::overloaded || verdict == admission::deferred
+         || verdict == admission::over_budget || verdict == admission::over_share
+         || verdict == admission::over_limit;
 }
 
 } // namespace tallymesh::mempool

@@ -14,13 +14,13 @@ void courier::begin(std::vector<operation> forwarded, const digest& signed_diges
   attempts_ = 0;
 }
 
-void courier::stored(const sealed_batch& x, const digest& chain) {
+void courier::stored(const sealed_batch& batch, const digest& chain) {
   if (!is_busy()) return;
-  const auto& operations = x.content.operations;
+  const auto& operations = batch.content.operations;
   for (std::size_t i = 0; i < operations.size(); ++i) // S31.4: a voter may have changed it
     if (operations[i].carried == forwarded_.front().carried
-        && x.origin_digest_at(chain, i) == signed_digest_)
-      found_in_.emplace(x.content.lane, x.tip());
+        && batch.origin_digest_at(chain, i) == signed_digest_)
+      found_in_.emplace(batch.content.lane, batch.tip());
 }
 
 void courier::finalized(const lane& lane, const lane_tip& to) {

@@ -38,7 +38,7 @@ public:
   std::size_t size() const { return forwarded_.size(); }
 
   /// Called for each batch that this node stores. Notes it if it has the forwarded batch.
-  void stored(const sealed_batch& x, const digest& chain);
+  void stored(const sealed_batch& batch, const digest& chain);
   /// Ends the delivery if `to` makes a noted batch final. Call it before `lane` moves its final
   /// tip to `to`, because the lane then forgets which batches led there.
   void finalized(const lane& lane, const lane_tip& to);

@@ -41,14 +41,16 @@ void fetcher::peer_down(node_index peer, std::int64_t now_ms) {
     if (each.to == peer && each.due_ms != never) each.due_ms = now_ms;
 }
 
-/// Revives the requests that this peer can probably answer: for `x` and for lower numbers. Not
-/// those for another batch with the number of `x`, because the peer is on the other branch.
-void fetcher::announced(node_index peer, const lane_tip& x, std::int64_t now_ms) {
-  if (!should_retry(lanes_[x.lane].peers[peer], now_ms)) return;
-  const auto end = requests_.lower_bound({x.lane, x.seq, {}});
-  for (auto each = requests_.lower_bound({x.lane, 0, {}}); each != end; ++each)
+/// Revives the requests that this peer can probably answer: for `claimed` and for lower
+/// numbers. Not those for another batch with the number of `claimed`, because the peer is on
+/// the other branch.
+void fetcher::announced(node_index peer, const lane_tip& claimed, std::int64_t now_ms) {
+  if (!should_retry(lanes_[claimed.lane].peers[peer], now_ms)) return;
+  const auto end = requests_.lower_bound({claimed.lane, claimed.seq, {}});
+  for (auto each = requests_.lower_bound({claimed.lane, 0, {}}); each != end; ++each)
     each->second.resume(now_ms);
-  if (const auto same = requests_.find(x); same != requests_.end()) same->second.resume(now_ms);
+  if (const auto same = requests_.find(claimed); same != requests_.end())
+    same->second.resume(now_ms);
 }
 
 void fetcher::resume_all(std::int64_t now_ms) {

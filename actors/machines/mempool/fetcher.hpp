@@ -84,8 +84,8 @@ public:
 
   void peer_up(node_index peer, std::int64_t now_ms);
   void peer_down(node_index peer, std::int64_t now_ms);
-  /// A peer has announced `x`, which is missing here.
-  void announced(node_index peer, const lane_tip& x, std::int64_t now_ms);
+  /// A peer has announced `claimed`, which is missing here.
+  void announced(node_index peer, const lane_tip& claimed, std::int64_t now_ms);
   /// Consensus needs a cut again, so given up requests are sent again.
   void resume_all(std::int64_t now_ms);
   /// Asks this peer again if it has failed to deliver; it may only have been slow.
@@ -138,7 +138,8 @@ private:
   std::int64_t first_due(const view& now, const lane_tip& newest, const need& why) const;
   std::optional<node_index> choose_peer(const view& now, const lane_tip& newest,
                                         const request& pending, const need& why) const;
-  void send(const view& now, const lane_tip& newest, request& x, const need& why, result& out);
+  void send(const view& now, const lane_tip& newest, request& pending, const need& why,
+            result& out);
 
   options options_;
   std::map<lane_tip, request> requests_; ///< by newest batch

@@ -16,10 +16,13 @@ constexpr std::size_t claims_ahead = 8;
 
 } // namespace
 
-lane_tip parent_of(const batch_header& x) { return {x.tip.lane, x.tip.seq - 1, x.parent}; }
+lane_tip parent_of(const batch_header& header) {
+  return {header.tip.lane, header.tip.seq - 1, header.parent};
+}
 
-signed_item item_of(const batch_header& x) {
-  return {item_kind::batch, x.tip.lane, x.tip.seq, x.tip.batch, x.signed_by};
+signed_item item_of(const batch_header& header) {
+  return {item_kind::batch, header.tip.lane, header.tip.seq, header.tip.batch,
+          header.signed_by};
 }
 
 lane::lane(const lane_tip& final_cut, std::size_t nodes, std::uint64_t window)
@@ -31,29 +34,30 @@ const batch_header* lane::at(std::uint64_t seq) const {
   return &chain[seq - final_tip.seq - 1];
 }
 
-bool lane::links(const lane_tip& x) const {
-  if (x == final_tip) return true;
-  const auto here = at(x.seq);
-  return here && here->tip == x;
+bool lane::links(const lane_tip& target) const {
+  if (target == final_tip) return true;
+  const auto here = at(target.seq);
+  return here && here->tip == target;
 }
 
-const batch_header* lane::stored(const lane_tip& x) const {
-  if (const auto here = at(x.seq); here && here->tip == x) return here;
-  const auto there = off_chain.find(x.seq);
+const batch_header* lane::stored(const lane_tip& target) const {
+  if (const auto here = at(target.seq); here && here->tip == target) return here;
+  const auto there = off_chain.find(target.seq);
   if (there == off_chain.end()) return nullptr;
   for (const auto& each : there->second)
-    if (each.tip == x) return &each;
+    if (each.tip == target) return &each;
   return nullptr;
 }
 
-const batch_header* lane::rival(const lane_tip& x) const {
-  if (const auto here = at(x.seq); here && here->tip != x) return here;
-  if (const auto there = off_chain.find(x.seq); there != off_chain.end())
+const batch_header* lane::rival(const lane_tip& target) const {
+  if (const auto here = at(target.seq); here && here->tip != target) return here;
+  if (const auto there = off_chain.find(target.seq); there != off_chain.end())
     for (const auto& each : there->second)
-      if (each.tip != x) return &each;
-  const auto waiting = buffered.find(x.seq);
-  return waiting != buffered.end() && waiting->second.header.tip != x ? &waiting->second.header
-                                                                      : nullptr;
+      if (each.tip != target) return &each;
+  const auto waiting = buffered.find(target.seq);
+  return waiting != buffered.end() && waiting->second.header.tip != target
+             ? &waiting->second.header
+             : nullptr;
 }
 
 std::uint64_t lane::first_fork() const {
@@ -74,20 +78,20 @@ bool lane::has_work() const {
   return available.seq > final_tip.seq || (!chain.empty() && first_fork() > final_tip.seq + 1);
 }
 
-bool lane::worth_verifying(const sealed_batch& x) const {
-  const auto here = x.tip();
+bool lane::worth_verifying(const sealed_batch& batch) const {
+  const auto here = batch.tip();
   if (rival(here) && !forks.contains(here.seq)) return true;
   if (const auto waiting = buffered.find(here.seq); waiting != buffered.end()) {
     const auto& [header, body] = waiting->second;
-    return !body && header.tip == here && header.signed_by == x.signed_by;
+    return !body && header.tip == here && header.signed_by == batch.signed_by;
   }
   if (here.seq <= tip().seq || !in_window(here.seq)) return false;
   // With another parent than the tip it is on another branch, but alone it proves no fork.
-  return here.seq > tip().seq + 1 || x.content.parent == tip().batch;
+  return here.seq > tip().seq + 1 || batch.content.parent == tip().batch;
 }
 
-bool lane::has_room_for(const batch_header& x) const {
-  auto weight = weight_of(x), size = x.size_bytes;
+bool lane::has_room_for(const batch_header& header) const {
+  auto weight = weight_of(header), size = header.size_bytes;
   for (const auto& each : chain) {
     weight += weight_of(each);
     size += each.size_bytes;
@@ -99,7 +103,7 @@ bool lane::has_room_for(const batch_header& x) const {
   if (fits_window && count <= limits.batches // S32.2
       && size + count * quotas::batch_overhead_bytes <= limits.budget_bytes)
     return true;
-  const auto has_it = [&](const claims& peer) { return peer.latest.seq >= x.tip.seq; };
+  const auto has_it = [&](const claims& peer) { return peer.latest.seq >= header.tip.seq; };
   return std::cmp_greater_equal(std::ranges::count_if(peers, has_it),
                                 limits.witnesses); // S32.3
 }
@@ -111,27 +115,27 @@ bool lane::is_throttled() const {
 
 // --- storing
 
-void lane::note_stored(const batch_ptr& x, batches& to_persist) {
-  to_persist.push_back(x);
-  highest_stored = std::max(highest_stored, x->content.seq);
+void lane::note_stored(const batch_ptr& batch, batches& to_persist) {
+  to_persist.push_back(batch);
+  highest_stored = std::max(highest_stored, batch->content.seq);
   availability_changed = batches_changed = true;
 }
 
-void lane::append(const batch_ptr& x, batches& to_persist) {
-  note_stored(x, to_persist);
-  chain.push_back(x->header());
+void lane::append(const batch_ptr& batch, batches& to_persist) {
+  note_stored(batch, to_persist);
+  chain.push_back(batch->header());
   announce = true;
 }
 
-void lane::store_certified(const batch_ptr& x, batches& to_persist) {
-  note_stored(x, to_persist);
-  off_chain[x->content.seq].push_back(x->header());
+void lane::store_certified(const batch_ptr& batch, batches& to_persist) {
+  note_stored(batch, to_persist);
+  off_chain[batch->content.seq].push_back(batch->header());
 }
 
-void lane::recover(const batch_header& x) {
-  if (x.tip.seq <= final_tip.seq || stored(x.tip)) return;
-  off_chain[x.tip.seq].push_back(x);
-  highest_stored = std::max(highest_stored, x.tip.seq);
+void lane::recover(const batch_header& header) {
+  if (header.tip.seq <= final_tip.seq || stored(header.tip)) return;
+  off_chain[header.tip.seq].push_back(header);
+  highest_stored = std::max(highest_stored, header.tip.seq);
 }
 
 void lane::recover_forks() {
@@ -143,13 +147,13 @@ void lane::recover_forks() {
   }
 }
 
-void lane::buffer(const batch_ptr& x) {
-  const auto here = x->tip();
+void lane::buffer(const batch_ptr& batch) {
+  const auto here = batch->tip();
   if (here.seq <= tip().seq || !in_window(here.seq)) return;
   auto& place =
-      buffered.try_emplace(here.seq, buffered_batch{x->header(), nullptr}).first->second;
+      buffered.try_emplace(here.seq, buffered_batch{batch->header(), nullptr}).first->second;
   if (place.body || place.header.tip != here) return;
-  place.body = x;
+  place.body = batch;
   buffered_bytes += place.header.size_bytes;
 }
 
@@ -204,9 +208,9 @@ std::optional<batch_header> lane::next_off_chain() const {
   return followers[best];
 }
 
-void lane::take_off_chain(const lane_tip& x) {
-  const auto place = off_chain.find(x.seq);
-  std::erase_if(place->second, [&](const auto& each) { return each.tip == x; });
+void lane::take_off_chain(const lane_tip& target) {
+  const auto place = off_chain.find(target.seq);
+  std::erase_if(place->second, [&](const auto& each) { return each.tip == target; });
   if (place->second.empty()) off_chain.erase(place);
 }
 
@@ -220,9 +224,9 @@ void lane::prune_off_chain() {
        ++place) {
     const bool first = seq++ == final_tip.seq;
     std::set<digest> removed;
-    std::erase_if(place->second, [&](const batch_header& x) {
-      const bool dies = first ? x.parent != final_tip.batch : dead.contains(x.parent);
-      if (dies) removed.insert(x.tip.batch);
+    std::erase_if(place->second, [&](const batch_header& header) {
+      const bool dies = first ? header.parent != final_tip.batch : dead.contains(header.parent);
+      if (dies) removed.insert(header.tip.batch);
       return dies;
     });
     dead = std::move(removed);
@@ -325,27 +329,27 @@ bool lane::add_fork(const evidence& evidence) {
 
 // --- announcements
 
-void lane::add_claim(node_index peer, const lane_tip& x) {
-  peers[peer].latest = x;
-  if (in_window(x.seq)) highest_claim = std::max(highest_claim, x.seq);
+void lane::add_claim(node_index peer, const lane_tip& claimed) {
+  peers[peer].latest = claimed;
+  if (in_window(claimed.seq)) highest_claim = std::max(highest_claim, claimed.seq);
 }
 
 /// A peer that is always a little ahead would never count if we kept only its latest tip. So we
 /// keep several. The lowest ones stay when the list is full, because we reach those first.
-void lane::add_ahead(node_index peer, const lane_tip& x) {
+void lane::add_ahead(node_index peer, const lane_tip& claimed) {
   auto& ahead = peers[peer].ahead;
-  if (!ahead.empty() && ahead.back() == x) return;
-  if (!ahead.empty() && ahead.back().seq >= x.seq) ahead.clear();
+  if (!ahead.empty() && ahead.back() == claimed) return;
+  if (!ahead.empty() && ahead.back().seq >= claimed.seq) ahead.clear();
   if (ahead.size() < claims_ahead)
-    ahead.push_back(x);
+    ahead.push_back(claimed);
   else
-    ahead.back() = x;
+    ahead.back() = claimed;
 }
 
-void lane::add_support(node_index peer, const lane_tip& x) {
+void lane::add_support(node_index peer, const lane_tip& claimed) {
   auto& supports = peers[peer].supports;
-  if (x.seq <= supports) return;
-  supports = x.seq;
+  if (claimed.seq <= supports) return;
+  supports = claimed.seq;
   availability_changed = true;
 }
 

@@ -26,15 +26,15 @@
 
 namespace tallymesh::mempool {
 
-lane_tip parent_of(const batch_header& x);
-signed_item item_of(const batch_header& x);
+lane_tip parent_of(const batch_header& header);
+signed_item item_of(const batch_header& header);
 
 /// S32.1: verifying a signature takes as long as four operations.
 constexpr std::size_t weight_of(std::size_t operations, std::size_t signatures) {
   return operations + 4 * signatures;
 }
-inline std::size_t weight_of(const batch_header& x) {
-  return weight_of(x.operations + x.more_rows, x.signatures);
+inline std::size_t weight_of(const batch_header& header) {
+  return weight_of(header.operations + header.more_rows, header.signatures);
 }
 
 struct lane {
@@ -68,11 +68,11 @@ struct lane {
   lane_tip tip() const { return chain.empty() ? final_tip : chain.back().tip; }
   /// The batch with this number in `chain`, or null.
   const batch_header* at(std::uint64_t seq) const;
-  /// True if `x` is the final tip or in `chain`.
-  bool links(const lane_tip& x) const;
-  const batch_header* stored(const lane_tip& x) const;
+  /// True if `target` is the final tip or in `chain`.
+  bool links(const lane_tip& target) const;
+  const batch_header* stored(const lane_tip& target) const;
   /// Another known batch with the same number, or null.
-  const batch_header* rival(const lane_tip& x) const;
+  const batch_header* rival(const lane_tip& target) const;
   /// The lowest forked number; the highest possible one if there is no fork.
   std::uint64_t first_fork() const;
   /// True for numbers above the final tip that this node keeps batches for.
@@ -83,28 +83,28 @@ struct lane {
   /// True if batches are available or can still become available. A lane can stay forked
   /// forever, so batches after a fork do not count: they would keep the mesh awake (S11).
   bool has_work() const;
-  /// True if `x` can be stored, buffered, or prove a new fork. Only then is its signature
+  /// True if `batch` can be stored, buffered, or prove a new fork. Only then is its signature
   /// verified, because a faulty owner can sign any number of batches.
-  bool worth_verifying(const sealed_batch& x) const;
+  bool worth_verifying(const sealed_batch& batch) const;
 
-  /// Whether `x`, the next batch, fits into `limits`.
-  bool has_room_for(const batch_header& x) const;
+  /// Whether `header`, the next batch, fits into `limits`.
+  bool has_room_for(const batch_header& header) const;
   /// True if the next batch has arrived, and there is no room for it.
   bool is_throttled() const;
 
   // Functions that store batches append them to `to_persist`.
 
   /// The next batch of `chain`.
-  void append(const batch_ptr& x, batches& to_persist);
-  /// S1: a quorum certified `x`, so it is stored even if it forks the lane or its parent is
+  void append(const batch_ptr& batch, batches& to_persist);
+  /// S1: a quorum certified `batch`, so it is stored even if it forks the lane or its parent is
   /// missing.
-  void store_certified(const batch_ptr& x, batches& to_persist);
+  void store_certified(const batch_ptr& batch, batches& to_persist);
   /// Adds a batch that was on disk at the start. Call `extend` and `recover_forks` afterwards.
-  void recover(const batch_header& x);
+  void recover(const batch_header& header);
   /// S1: forks that are on disk are known again after a restart.
   void recover_forks();
-  /// Keeps `x` in memory until the batches before it arrive.
-  void buffer(const batch_ptr& x);
+  /// Keeps `batch` in memory until the batches before it arrive.
+  void buffer(const batch_ptr& batch);
   void drop_last_body();
   void drop_buffered(std::uint64_t through_seq);
   /// Extends `chain` by all stored and buffered batches that link.
@@ -118,12 +118,13 @@ struct lane {
   /// False if this fork is known.
   bool add_fork(const evidence& evidence);
 
-  /// A peer has announced `x`.
-  void add_claim(node_index peer, const lane_tip& x);
-  /// Remembers a peer's announcement that is above our tip, so that it counts once we have `x`.
-  void add_ahead(node_index peer, const lane_tip& x);
+  /// A peer has announced `claimed`.
+  void add_claim(node_index peer, const lane_tip& claimed);
+  /// Remembers a peer's announcement that is above our tip, so that it counts once we have
+  /// `claimed`.
+  void add_ahead(node_index peer, const lane_tip& claimed);
   /// Counts a peer's announcement of a batch in `chain` towards its availability.
-  void add_support(node_index peer, const lane_tip& x);
+  void add_support(node_index peer, const lane_tip& claimed);
   /// S1: a tip is available when a quorum, including this node, has announced a chain with it.
   void update_available(node_index self, const validator_set& nodes);
 
@@ -148,10 +149,10 @@ struct lane {
   bool announce = false;             ///< the tip must be announced
 
 private:
-  void note_stored(const batch_ptr& x, batches& to_persist);
+  void note_stored(const batch_ptr& batch, batches& to_persist);
   bool extend_once(batches& to_persist);
   std::optional<batch_header> next_off_chain() const;
-  void take_off_chain(const lane_tip& x);
+  void take_off_chain(const lane_tip& target);
   void prune_off_chain();
   void cut_back(std::uint64_t to_seq);
 

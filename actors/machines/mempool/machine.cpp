@@ -34,22 +34,26 @@ bool full_cut(const std::vector<lane_tip>& cut, std::size_t lanes) {
 }
 
 /// Lowers the size limits of batches until every batch fits into a message and into a block.
-settings with_possible_batches(settings x) {
-  TALLYMESH_INVARIANT(x.batch_bytes > 0 && x.lane_window > 0 && x.lane_operations > 0
-                      && x.block_batches > 0 && x.block_payload_bytes > batch_overhead_bytes);
-  x.batch_bytes = std::min({x.batch_bytes, limits::max_batch_bytes - batch_overhead_bytes,
-                            x.block_payload_bytes - batch_overhead_bytes});
-  x.forwarded_batch_bytes = std::min({x.forwarded_batch_bytes,
-                                      observer_frame_bytes(carry_kind) - batch_overhead_bytes,
-                                      x.block_payload_bytes - batch_overhead_bytes});
-  return x;
+settings with_possible_batches(settings configuration) {
+  TALLYMESH_INVARIANT(configuration.batch_bytes > 0 && configuration.lane_window > 0
+                      && configuration.lane_operations > 0 && configuration.block_batches > 0
+                      && configuration.block_payload_bytes > batch_overhead_bytes);
+  configuration.batch_bytes =
+      std::min({configuration.batch_bytes, limits::max_batch_bytes - batch_overhead_bytes,
+                configuration.block_payload_bytes - batch_overhead_bytes});
+  configuration.forwarded_batch_bytes =
+      std::min({configuration.forwarded_batch_bytes,
+                observer_frame_bytes(carry_kind) - batch_overhead_bytes,
+                configuration.block_payload_bytes - batch_overhead_bytes});
+  return configuration;
 }
 
 /// The size limit of one operation. It leaves room for an origin signature, because this node
 /// can lose its lane while the operation is queued, and then has to forward it (S31).
-std::size_t max_submitted_bytes(const settings& x) {
-  return std::min(x.batch_bytes, std::min(limits::max_operation_bytes, x.forwarded_batch_bytes)
-                                     - origin_mark_bytes - origin_signature_bytes);
+std::size_t max_submitted_bytes(const settings& configuration) {
+  return std::min(configuration.batch_bytes,
+                  std::min(limits::max_operation_bytes, configuration.forwarded_batch_bytes)
+                      - origin_mark_bytes - origin_signature_bytes);
 }
 
 } // namespace
@@ -182,30 +186,32 @@ bool machine::make_room_for(node_index peer) {
 /// Drops what the sender may not tell us. Only voters of this epoch take part in the exchange
 /// of lanes (S26.1). Any member, in any epoch, may request batches, answer such requests, or
 /// forward its operations.
-void machine::on(const received& x) {
-  const bool votes = settings_.nodes.votes(x.sender),
-             same_epoch = x.epoch == settings_.nodes.epoch;
-  if (!make_room_for(x.sender)) {
+void machine::on(const received& event) {
+  const bool votes = settings_.nodes.votes(event.sender),
+             same_epoch = event.epoch == settings_.nodes.epoch;
+  if (!make_room_for(event.sender)) {
     ++dropped_;
     return;
   }
-  if (settings_.retired && !std::holds_alternative<fetch_batches>(x.message)) return; // S28.3
-  if (votes) up_[x.sender] = true;
+  if (settings_.retired && !std::holds_alternative<fetch_batches>(event.message))
+    return; // S28.3
+  if (votes) up_[event.sender] = true;
   // A voter in another epoch has dropped our announcements. So we repeat them when its first
   // message of this epoch arrives.
-  if (votes && std::exchange(peers_[x.sender].is_behind, !same_epoch) && same_epoch)
-    greet(x.sender); // S26.4
-  if ((votes && same_epoch) || is_about_history(x.message) || x.message.index() == carry_kind)
-    std::visit([&](const auto& message) { read(x.sender, message); }, x.message);
+  if (votes && std::exchange(peers_[event.sender].is_behind, !same_epoch) && same_epoch)
+    greet(event.sender); // S26.4
+  if ((votes && same_epoch) || is_about_history(event.message)
+      || event.message.index() == carry_kind)
+    std::visit([&](const auto& message) { read(event.sender, message); }, event.message);
   else
     ++dropped_; // S26.1
 }
 
-void machine::on(const peer_up& x) {
-  if (!make_room_for(x.peer) || x.is_observer) return;
-  up_[x.peer] = true;
-  if (settings_.nodes.votes(x.peer)) greet(x.peer);
-  fetcher_.peer_up(x.peer, now_ms_);
+void machine::on(const peer_up& event) {
+  if (!make_room_for(event.peer) || event.is_observer) return;
+  up_[event.peer] = true;
+  if (settings_.nodes.votes(event.peer)) greet(event.peer);
+  fetcher_.peer_up(event.peer, now_ms_);
 }
 
 /// Tells a voter how far this node has stored each lane, because it may have missed that.
@@ -226,11 +232,11 @@ void machine::greet(node_index index) {
   out_.emplace_back(send{index, std::move(have)});
 }
 
-void machine::on(const peer_down& x) {
-  if (!make_room_for(x.peer)) return;
-  up_[x.peer] = false;
-  if (settings_.nodes.votes(x.peer)) told_ms_[x.peer] = never;
-  fetcher_.peer_down(x.peer, now_ms_);
+void machine::on(const peer_down& event) {
+  if (!make_room_for(event.peer)) return;
+  up_[event.peer] = false;
+  if (settings_.nodes.votes(event.peer)) told_ms_[event.peer] = never;
+  fetcher_.peer_down(event.peer, now_ms_);
 }
 
 void machine::on(const own_lane_doubted&) {
@@ -258,13 +264,15 @@ std::size_t machine::own_weight() const {
   return weight;
 }
 
-void machine::on(operations_submitted& x) {
+void machine::on(operations_submitted& submitted) {
   if (settings_.retired)
-    out_.emplace_back(admitted{x.ticket, std::vector(x.operations.size(), admission::retired)});
+    out_.emplace_back(admitted{submitted.ticket,
+                               std::vector(submitted.operations.size(), admission::retired)});
   else if (!has_lane() || lanes_[settings_.keys.self].forks.empty())
-    submitted_.submit(std::move(x), in_own_lane(), quotas_, now_ms_);
+    submitted_.submit(std::move(submitted), in_own_lane(), quotas_, now_ms_);
   else
-    out_.emplace_back(admitted{x.ticket, std::vector(x.operations.size(), admission::forked)});
+    out_.emplace_back(admitted{submitted.ticket,
+                               std::vector(submitted.operations.size(), admission::forked)});
 }
 
 /// A forwarded batch cannot be split, so it must fit into the lane whenever the voter creates a
@@ -277,12 +285,12 @@ forwarded_batch_limits machine::forwarded_batch_limits_of(node_index sender) con
 
 /// S31.3: a node without a lane asks us to put its operations into ours. It may send only its
 /// own, and the link has authenticated it. The executor verifies the origin signature later.
-void machine::read(node_index sender, const carry_request& x) {
-  const auto forwarded = forwarded_batch_at(x.operations, 0);
+void machine::read(node_index sender, const carry_request& message) {
+  const auto forwarded = forwarded_batch_at(message.operations, 0);
   const bool is_one_forwarded_batch =
-      !forwarded.empty() && forwarded.size() == x.operations.size();
+      !forwarded.empty() && forwarded.size() == message.operations.size();
   if (!has_lane() || !is_one_forwarded_batch || forwarded.front().carried->node != sender
-      || !submitted_.carry(x.operations, forwarded_batch_limits_of(sender), in_own_lane(),
+      || !submitted_.carry(message.operations, forwarded_batch_limits_of(sender), in_own_lane(),
                            quotas_, now_ms_))
     ++dropped_;
 }
@@ -445,30 +453,31 @@ void machine::store_throttled() {
 /// A batch without some of its arguments cannot be executed, and its owner could send each node
 /// another part. If a quorum has certified the batch, f+1 honest nodes had all of it, so
 /// arguments can only have been erased since.
-bool machine::is_acceptable(const batch_ptr& x, bool certified) const {
-  return x && settings_.nodes.votes(x->content.lane)
-         && x->content.epoch == settings_.nodes.epoch && x->content.seq > 0
-         && x->full_bytes <= settings_.block_payload_bytes && (certified || x->erased == 0);
+bool machine::is_acceptable(const batch_ptr& batch, bool certified) const {
+  return batch && settings_.nodes.votes(batch->content.lane)
+         && batch->content.epoch == settings_.nodes.epoch && batch->content.seq > 0
+         && batch->full_bytes <= settings_.block_payload_bytes
+         && (certified || batch->erased == 0);
 }
 
 /// S3.2. Verifying is expensive, so a peer that sends bad signatures is ignored for a while.
-bool machine::verify(node_index sender, const signed_item& x) {
+bool machine::verify(node_index sender, const signed_item& item) {
   auto& bad = peers_[sender].bad_signatures;
   bad.restart_if_over(now_ms_);
   if (bad.requests >= tolerated_bad_signatures) return false;
-  const bool good = settings_.keys.check(x);
+  const bool good = settings_.keys.check(item);
   if (!good) ++bad.requests;
   return good;
 }
 
 /// The same for a batch. It skips the check for a buffered batch that is fetched again, because
 /// that signature was verified before the body was dropped.
-bool machine::verify(node_index sender, const lane& lane, const batch_ptr& x) {
-  const auto waiting = lane.buffered.find(x->content.seq);
-  if (waiting != lane.buffered.end() && waiting->second.header.tip == x->tip()
-      && waiting->second.header.signed_by == x->signed_by)
+bool machine::verify(node_index sender, const lane& lane, const batch_ptr& batch) {
+  const auto waiting = lane.buffered.find(batch->content.seq);
+  if (waiting != lane.buffered.end() && waiting->second.header.tip == batch->tip()
+      && waiting->second.header.signed_by == batch->signed_by)
     return true;
-  return verify(sender, x->as_item());
+  return verify(sender, batch->as_item());
 }
 
 /// S18: passes the evidence of a fork on, once for each forked number. If the lane is our own,
@@ -481,15 +490,16 @@ void machine::report_fork(lane& lane, const evidence& evidence) {
     submitted_.refuse_queued(admission::forked);
 }
 
-/// The caller must have verified the signature of `x`, or else anyone could frame its owner.
-void machine::check_for_fork(lane& lane, const batch_ptr& x) {
-  if (const auto* other = lane.rival(x->tip()))
-    report_fork(lane, {item_of(*other), x->as_item()});
+/// The caller must have verified the signature of `batch`, or else anyone could frame its
+/// owner.
+void machine::check_for_fork(lane& lane, const batch_ptr& batch) {
+  if (const auto* other = lane.rival(batch->tip()))
+    report_fork(lane, {item_of(*other), batch->as_item()});
 }
 
-void machine::store_certified(lane& lane, const batch_ptr& x) {
-  check_for_fork(lane, x);
-  lane.store_certified(x, to_persist_);
+void machine::store_certified(lane& lane, const batch_ptr& batch) {
+  check_for_fork(lane, batch);
+  lane.store_certified(batch, to_persist_);
 }
 
 std::size_t machine::buffered_bytes() const {
@@ -500,9 +510,9 @@ std::size_t machine::buffered_bytes() const {
 }
 
 /// If memory is short, the lane that uses most of it gives up its last batches.
-void machine::buffer(lane& lane, const batch_ptr& x) {
+void machine::buffer(lane& lane, const batch_ptr& batch) {
   set_capacity(lane);
-  lane.buffer(x);
+  lane.buffer(batch);
   while (buffered_bytes() > 2 * settings_.block_payload_bytes)
     std::max_element(lanes_.begin(), lanes_.end(), [](const auto& a, const auto& b) {
       return a.buffered_bytes < b.buffered_bytes;
@@ -510,14 +520,14 @@ void machine::buffer(lane& lane, const batch_ptr& x) {
 }
 
 /// S1: without a certificate, only the next batch of the chain is stored.
-void machine::store_or_buffer(lane& lane, const batch_ptr& x) {
+void machine::store_or_buffer(lane& lane, const batch_ptr& batch) {
   set_capacity(lane);
-  if (lane.rival(x->tip()))
-    check_for_fork(lane, x);
-  else if (x->content.seq > lane.tip().seq + 1 || !lane.has_room_for(x->header()))
-    buffer(lane, x);
+  if (lane.rival(batch->tip()))
+    check_for_fork(lane, batch);
+  else if (batch->content.seq > lane.tip().seq + 1 || !lane.has_room_for(batch->header()))
+    buffer(lane, batch);
   else
-    lane.append(x, to_persist_);
+    lane.append(batch, to_persist_);
 }
 
 void machine::read(node_index sender, const batch_message& message) {
@@ -553,8 +563,8 @@ void machine::read(node_index sender, const batch_message& message) {
   lane.extend(to_persist_);
 }
 
-void machine::read(node_index sender, const fork_evidence& x) {
-  const auto& [one, other] = x.fork;
+void machine::read(node_index sender, const fork_evidence& message) {
+  const auto& [one, other] = message.fork;
   const bool of_a_lane = one.kind == item_kind::batch && settings_.nodes.votes(one.signer);
   if (!of_a_lane || !contradicts(one, other)) {
     ++dropped_;
@@ -566,17 +576,17 @@ void machine::read(node_index sender, const fork_evidence& x) {
     ++dropped_;
     return;
   }
-  report_fork(lane, x.fork);
+  report_fork(lane, message.fork);
 }
 
 // --- announcements
 
-void machine::read(node_index sender, const have_message& x) {
-  if (x.tips.size() > settings_.nodes.size) {
+void machine::read(node_index sender, const have_message& message) {
+  if (message.tips.size() > settings_.nodes.size) {
     ++dropped_;
     return;
   }
-  for (const auto& each : x.tips) {
+  for (const auto& each : message.tips) {
     if (each.lane == settings_.keys.self)
       told_ms_[sender] = std::min(told_ms_[sender], now_ms_);
     if (each.lane == settings_.keys.self && each.seq == 0) continue; // it has none of them
@@ -587,21 +597,21 @@ void machine::read(node_index sender, const have_message& x) {
   }
 }
 
-/// A peer says that it has stored a lane up to `x`. If that is above our tip, we may have to
-/// fetch it. If it is in our chain, it counts towards availability. Otherwise the lane has
+/// A peer says that it has stored a lane up to `claimed`. If that is above our tip, we may have
+/// to fetch it. If it is in our chain, it counts towards availability. Otherwise the lane has
 /// forked.
-void machine::read_claim(node_index sender, const lane_tip& x) {
-  auto& lane = lanes_[x.lane];
-  lane.add_claim(sender, x);
-  if (x.seq <= lane.final_tip.seq) return;
-  send_evidence(sender, lane, x);
-  if (x.seq > lane.tip().seq) {
-    fetcher_.announced(sender, x, now_ms_);
-    lane.add_ahead(sender, x);
-  } else if (lane.links(x)) {
-    lane.add_support(sender, x);
+void machine::read_claim(node_index sender, const lane_tip& claimed) {
+  auto& lane = lanes_[claimed.lane];
+  lane.add_claim(sender, claimed);
+  if (claimed.seq <= lane.final_tip.seq) return;
+  send_evidence(sender, lane, claimed);
+  if (claimed.seq > lane.tip().seq) {
+    fetcher_.announced(sender, claimed, now_ms_);
+    lane.add_ahead(sender, claimed);
+  } else if (lane.links(claimed)) {
+    lane.add_support(sender, claimed);
   } else {
-    send_other_branch(sender, lane, x);
+    send_other_branch(sender, lane, claimed);
   }
 }
 
@@ -746,15 +756,15 @@ void machine::on(const cut_wanted& event) {
 }
 
 /// What can be checked without the batches (S2, S7.6).
-bool machine::is_possible(const batches_wanted& x) const {
+bool machine::is_possible(const batches_wanted& request) const {
   const std::size_t n = settings_.nodes.lanes;
-  if (!full_cut(x.parent_cut, n) || !full_cut(x.cut, n)) return false;
+  if (!full_cut(request.parent_cut, n) || !full_cut(request.cut, n)) return false;
   std::uint64_t batches = 0;
   for (std::size_t i = 0; i < n; ++i) {
-    if (x.cut[i] == x.parent_cut[i]) continue;
-    if (!settings_.nodes.votes(x.cut[i].lane)) return false; // S25.3
-    if (x.cut[i].seq <= x.parent_cut[i].seq) return false;
-    const auto added = x.cut[i].seq - x.parent_cut[i].seq;
+    if (request.cut[i] == request.parent_cut[i]) continue;
+    if (!settings_.nodes.votes(request.cut[i].lane)) return false; // S25.3
+    if (request.cut[i].seq <= request.parent_cut[i].seq) return false;
+    const auto added = request.cut[i].seq - request.parent_cut[i].seq;
     if (added > settings_.block_batches) return false;
     batches += added;
   }
@@ -858,11 +868,11 @@ machine::verdict machine::check(pending_cut& pending) {
 
 /// Cuts grow along the chain (S2). If a cut is behind the final one in one lane and ahead of it
 /// in another, its block is not on the final chain and never will be.
-bool machine::is_obsolete(const pending_cut& x) const {
+bool machine::is_obsolete(const pending_cut& pending) const {
   bool behind = false, ahead = false;
   for (std::size_t i = 0; i < lanes_.size(); ++i) {
-    behind = behind || x.request.cut[i].seq < lanes_[i].final_tip.seq;
-    ahead = ahead || x.request.cut[i].seq > lanes_[i].final_tip.seq;
+    behind = behind || pending.request.cut[i].seq < lanes_[i].final_tip.seq;
+    ahead = ahead || pending.request.cut[i].seq > lanes_[i].final_tip.seq;
   }
   return behind && ahead;
 }
@@ -916,15 +926,16 @@ void machine::on(const cut_finalized& event) {
 
 // --- fetching
 
-void machine::read(node_index sender, const fetch_batches& x) {
-  if (x.tip.lane >= lanes_.size() || x.tip.seq == 0 || x.after_seq >= x.tip.seq) {
+void machine::read(node_index sender, const fetch_batches& message) {
+  if (message.tip.lane >= lanes_.size() || message.tip.seq == 0
+      || message.after_seq >= message.tip.seq) {
     ++dropped_;
     return;
   }
   // Up to the final cut, only the store knows what is there.
-  const auto& lane = lanes_[x.tip.lane];
-  if (x.tip.seq > lane.final_tip.seq && !lane.stored(x.tip)) return;
-  auto request = x;
+  const auto& lane = lanes_[message.tip.lane];
+  if (message.tip.seq > lane.final_tip.seq && !lane.stored(message.tip)) return;
+  auto request = message;
   if (may_serve(sender, request))
     out_.emplace_back(serve_batches{sender, request});
   else
@@ -932,13 +943,14 @@ void machine::read(node_index sender, const fetch_batches& x) {
 }
 
 /// Reading and sending batches costs much more than requesting them, so each peer has a limit
-/// on both requests and batches. Shortens `x` to the newest batches that one answer may have.
-bool machine::may_serve(node_index to, fetch_batches& x) {
+/// on both requests and batches. Shortens `request` to the newest batches that one answer may
+/// have.
+bool machine::may_serve(node_index to, fetch_batches& request) {
   auto& served = peers_[to].served;
   served.restart_if_over(now_ms_);
   if (served.requests >= served_requests || served.batches >= served_batches) return false;
-  const auto count = std::min(x.tip.seq - x.after_seq, batches_per_request);
-  x.after_seq = x.tip.seq - count;
+  const auto count = std::min(request.tip.seq - request.after_seq, batches_per_request);
+  request.after_seq = request.tip.seq - count;
   ++served.requests;
   served.batches += count;
   return true;
@@ -995,13 +1007,13 @@ void machine::read(node_index sender, const fetched_batches& message) {
 
 /// A peer sends batches without a request when its lane differs from ours
 /// (`send_other_branch`). They are never stored, and serve only as evidence of the fork.
-void machine::read_unrequested(node_index sender, lane& lane, const batch_ptr& x) {
-  const auto tip = x->tip();
+void machine::read_unrequested(node_index sender, lane& lane, const batch_ptr& batch) {
+  const auto tip = batch->tip();
   if (tip.seq <= lane.final_tip.seq || lane.stored(tip) || lane.forks.contains(tip.seq)
       || !lane.rival(tip))
     return;
-  if (verify(sender, x->as_item()))
-    check_for_fork(lane, x);
+  if (verify(sender, batch->as_item()))
+    check_for_fork(lane, batch);
   else
     ++dropped_;
 }

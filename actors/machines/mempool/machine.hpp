@@ -185,10 +185,10 @@ private:
 
   // events
   void on(const started&);
-  void on(operations_submitted& x);
-  void on(const received& x);
-  void on(const peer_up& x);
-  void on(const peer_down& x);
+  void on(operations_submitted& submitted);
+  void on(const received& event);
+  void on(const peer_up& event);
+  void on(const peer_down& event);
   void on(const cut_wanted& event);
   void on(const batches_wanted& event);
   void on(const cut_finalized& event);
@@ -196,12 +196,12 @@ private:
   void on(const alarm_rang&);
   void on(const pace_changed& event) { pace_ = event; }
   void on(subscriptions_changed& event) { subscriptions_ = std::move(event); }
-  void read(node_index sender, const batch_message& x);
-  void read(node_index sender, const have_message& x);
-  void read(node_index sender, const fetch_batches& x);
+  void read(node_index sender, const batch_message& message);
+  void read(node_index sender, const have_message& message);
+  void read(node_index sender, const fetch_batches& message);
   void read(node_index sender, const fetched_batches& message);
-  void read(node_index sender, const fork_evidence& x);
-  void read(node_index sender, const carry_request& x);
+  void read(node_index sender, const fork_evidence& message);
+  void read(node_index sender, const carry_request& message);
   template <class Other>
   void read(node_index, const Other&) {}
 
@@ -226,19 +226,19 @@ private:
   // batches of all lanes
   void set_capacity(lane& lane);
   void store_throttled();
-  bool is_acceptable(const batch_ptr& x, bool certified) const;
-  bool verify(node_index sender, const signed_item& x);
-  bool verify(node_index sender, const lane& lane, const batch_ptr& x);
-  void store_or_buffer(lane& lane, const batch_ptr& x);
-  void store_certified(lane& lane, const batch_ptr& x);
-  void buffer(lane& lane, const batch_ptr& x);
+  bool is_acceptable(const batch_ptr& batch, bool certified) const;
+  bool verify(node_index sender, const signed_item& item);
+  bool verify(node_index sender, const lane& lane, const batch_ptr& batch);
+  void store_or_buffer(lane& lane, const batch_ptr& batch);
+  void store_certified(lane& lane, const batch_ptr& batch);
+  void buffer(lane& lane, const batch_ptr& batch);
   std::size_t buffered_bytes() const;
-  void check_for_fork(lane& lane, const batch_ptr& x);
-  void read_unrequested(node_index sender, lane& lane, const batch_ptr& x);
+  void check_for_fork(lane& lane, const batch_ptr& batch);
+  void read_unrequested(node_index sender, lane& lane, const batch_ptr& batch);
   void report_fork(lane& lane, const evidence& evidence);
 
   // announcements
-  void read_claim(node_index sender, const lane_tip& x);
+  void read_claim(node_index sender, const lane_tip& claimed);
   void send_evidence(node_index to, lane& lane, const lane_tip& claimed);
   void send_other_branch(node_index to, lane& lane, const lane_tip& claimed);
   void update_work();
@@ -249,15 +249,15 @@ private:
 
   // cuts
   lane_tip early_tip(const lane& lane) const;
-  bool is_possible(const batches_wanted& x) const;
-  bool is_obsolete(const pending_cut& x) const;
+  bool is_possible(const batches_wanted& request) const;
+  bool is_obsolete(const pending_cut& pending) const;
   verdict check(pending_cut& pending);
   verdict check_lane(pending_cut& pending, node_index index, std::size_t& bytes);
   bool cuts_need_check();
   void check_cuts();
 
   // fetching
-  bool may_serve(node_index to, fetch_batches& x);
+  bool may_serve(node_index to, fetch_batches& request);
   void fetch_missing();
 
   void schedule();

@@ -8,8 +8,8 @@
 namespace tallymesh::mempool {
 
 /// The weight of an operation (S32.1), not counting an origin signature.
-static std::size_t own_weight_of(const operation& x) {
-  return weight_of(rows_in(x), x.author_signature.has_value());
+static std::size_t own_weight_of(const operation& op) {
+  return weight_of(rows_in(op), op.author_signature.has_value());
 }
 
 void admitted::refuse(admission why) {
@@ -20,20 +20,20 @@ void admitted::refuse(admission why) {
 submissions::submissions(node_index self, amount limit, std::size_t max_bytes)
     : self_(self), max_(limit), max_bytes_(max_bytes) {}
 
-void submissions::submit(operations_submitted x, const amount& in_lane, quota_tracker& limits,
-                         std::int64_t now_ms) {
-  auto& request = unanswered_[x.ticket];
-  request.answer.ticket = x.ticket;
-  request.answer.verdicts.reserve(x.operations.size());
+void submissions::submit(operations_submitted submitted, const amount& in_lane,
+                         quota_tracker& limits, std::int64_t now_ms) {
+  auto& request = unanswered_[submitted.ticket];
+  request.answer.ticket = submitted.ticket;
+  request.answer.verdicts.reserve(submitted.operations.size());
   bool is_interrupted = false;
-  for (auto& each : x.operations) {
+  for (auto& each : submitted.operations) {
     const auto verdict =
         is_interrupted ? admission::overloaded : admit(each, request, in_lane, limits, now_ms);
-    is_interrupted = x.is_ordered && is_temporary(verdict);
+    is_interrupted = submitted.is_ordered && is_temporary(verdict);
     request.answer.verdicts.push_back(verdict);
   }
-  unanswered_operations_ += x.operations.size();
-  if (request.open == 0) answer(x.ticket);
+  unanswered_operations_ += submitted.operations.size();
+  if (request.open == 0) answer(submitted.ticket);
 }
 
 bool submissions::carry(std::vector<operation> forwarded, const forwarded_batch_limits& limit,
@@ -274,11 +274,11 @@ void submissions::answer(std::uint64_t ticket) {
   unanswered_.erase(at);
 }
 
-/// `x` must be the very object to which its entry points, because ids alone are not unique.
-void submissions::forget(const operation& x) {
-  const auto [first, end] = pending_.equal_range(x.id);
+/// `op` must be the very object to which its entry points, because ids alone are not unique.
+void submissions::forget(const operation& op) {
+  const auto [first, end] = pending_.equal_range(op.id);
   const auto at =
-      std::find_if(first, end, [&](const auto& each) { return each.second.op == &x; });
+      std::find_if(first, end, [&](const auto& each) { return each.second.op == &op; });
   TALLYMESH_INVARIANT(at != end);
   at->second.author->pending -= {1, at->second.size_bytes};
   pending_.erase(at);

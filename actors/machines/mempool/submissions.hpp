@@ -69,7 +69,7 @@ public:
 
   /// `in_lane`: operations in own batches that are not final, including those of an earlier
   /// process.
-  void submit(operations_submitted x, const amount& in_lane, quota_tracker& limits,
+  void submit(operations_submitted submitted, const amount& in_lane, quota_tracker& limits,
               std::int64_t now_ms);
   /// S31.3: queues a forwarded batch of another node, whole or not at all. The forwarded
   /// batches of a node take turns as one account. False if it is refused.
@@ -148,7 +148,7 @@ private:
   void release(pending& entry);
   void remove_next();
   void answer(std::uint64_t ticket);
-  void forget(const operation& x);
+  void forget(const operation& op);
 
   node_index self_;
   amount max_;

@@ -28,10 +28,10 @@ constexpr std::size_t max_metered_accounts = 16;
 
 std::uint32_t ordered_operation::size_bytes() const {
   constexpr std::size_t other_bytes = 40 + sizeof(content_salt);
-  const auto& x = get_operation();
-  return static_cast<std::uint32_t>(batch.arguments.at(index).size_bytes + x.contract.size()
-                                    + x.action.size() + x.author.size()
-                                    + x.signatures() * sizeof(signature) + other_bytes);
+  const auto& op = get_operation();
+  return static_cast<std::uint32_t>(batch.arguments.at(index).size_bytes + op.contract.size()
+                                    + op.action.size() + op.author.size()
+                                    + op.signatures() * sizeof(signature) + other_bytes);
 }
 
 scheduler::scheduler(std::vector<node_usage> stored,

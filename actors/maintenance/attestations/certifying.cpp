@@ -22,7 +22,7 @@ constexpr std::size_t max_unsigned_orders = 4; ///< of one node, in one search
 constexpr std::int64_t max_hashing_ms = 250; ///< of a turn, which can wait for the archive
 constexpr std::int64_t postponed_order_ms = 10'000;
 
-bytes raw(bytes_view x) { return {x.begin(), x.end()}; }
+bytes raw(bytes_view view) { return {view.begin(), view.end()}; }
 
 /// Computes the digests of all tables as they were after one block, a part at a time.
 class all_table_sums {

@@ -6,24 +6,24 @@ namespace tallymesh::maintenance {
 
 static constexpr std::size_t findings_bytes = 3'900; // the table takes 4000 characters
 
-static owed verdict_of(const std::string& proposal, const findings& x) {
+static owed verdict_of(const std::string& proposal, const findings& found) {
   owed verdict{.contract = "mesh", .action = "verdict", .arguments = {}, .purpose = proposal};
   auto& arguments = verdict.arguments;
-  put(arguments, "differing", static_cast<std::int64_t>(x.differing));
-  if (!x.lines.empty()) put(arguments, "findings", x.text(findings_bytes));
-  put(arguments, "good", x.good);
+  put(arguments, "differing", static_cast<std::int64_t>(found.differing));
+  if (!found.lines.empty()) put(arguments, "findings", found.text(findings_bytes));
+  put(arguments, "good", found.good);
   put(arguments, "proposal", proposal);
-  put(arguments, "replayed", static_cast<std::int64_t>(x.replayed));
-  put(arguments, "rows", static_cast<std::int64_t>(x.rows));
-  if (x.seconds) put(arguments, "seconds", static_cast<std::int64_t>(*x.seconds));
-  put(arguments, "tests", static_cast<std::int64_t>(x.tests));
+  put(arguments, "replayed", static_cast<std::int64_t>(found.replayed));
+  put(arguments, "rows", static_cast<std::int64_t>(found.rows));
+  if (found.seconds) put(arguments, "seconds", static_cast<std::int64_t>(*found.seconds));
+  put(arguments, "tests", static_cast<std::int64_t>(found.tests));
   return verdict;
 }
 
-result<findings> candidates::found_in(const waiting& x) {
-  TALLYMESH_CHECK(begun_.begin(x.id));
-  auto found = look_(x);
-  TALLYMESH_CHECK(begun_.finish(x.id));
+result<findings> candidates::found_in(const waiting& proposal) {
+  TALLYMESH_CHECK(begun_.begin(proposal.id));
+  auto found = look_(proposal);
+  TALLYMESH_CHECK(begun_.finish(proposal.id));
   return found;
 }
 

@@ -26,7 +26,7 @@ public:
   result<std::vector<owed>> verdicts_on(const std::vector<waiting>& open);
 
 private:
-  result<findings> found_in(const waiting& x);
+  result<findings> found_in(const waiting& proposal);
   result<void> forget_others(const std::vector<waiting>& open);
 
   begun_verifications begun_;

@@ -84,9 +84,9 @@ struct candidate {
 
 /// Everyone can read the result of the verification. Keys, and texts that the contract has
 /// chosen, may contain values of rows that are not public.
-std::string public_text(const contracts::activation_refusal& why, const candidate& x) {
+std::string public_text(const contracts::activation_refusal& why, const candidate& proposed) {
   const bool of_source = why.cause.empty() && why.table.empty();
-  if (x.reads_public_rows || of_source) return why.text;
+  if (proposed.reads_public_rows || of_source) return why.text;
   std::string text(to_string(why.why));
   for (const auto& part : {why.table, why.cause})
     if (!part.empty()) text += " " + part;
@@ -121,27 +121,28 @@ void note_waiting(findings& into, const std::string& why) {
 }
 
 /// Activates the candidate in memory, in `over`, as the last vote would on the chain.
-dry_run_activation activate(const candidate& x, const contracts::contract_set& now,
+dry_run_activation activate(const candidate& proposed, const contracts::contract_set& now,
                             const storage::ledger_head& head, contracts::overlay& over,
                             const contracts::table_source& below, contracts::engine& code,
                             std::uint64_t& gas_left) {
   contracts::transaction tx(now, over, below,
-                            facts_at(head, x.proposer, now.mesh().newest.epoch));
+                            facts_at(head, proposed.proposer, now.mesh().newest.epoch));
   tx.set_code_runner(&code);
   tx.limit_activation(gas_left);
-  const contracts::transaction::migrating scope(tx, x.contract, 0, {},
-                                                x.proposer); // for its gas
-  auto why = contracts::activate(tx, x.source, x.proposer);
+  const contracts::transaction::migrating scope(tx, proposed.contract, 0, {},
+                                                proposed.proposer); // for its gas
+  auto why = contracts::activate(tx, proposed.source, proposed.proposer);
   gas_left -= std::min(gas_left, tx.gas_used());
   if (!why) return {std::string(to_string(why.error().why)) + " " + why.error().detail, {}};
-  if (*why) return {public_text(**why, x), {}, depends_on_other_rows(**why)};
+  if (*why) return {public_text(**why, proposed), {}, depends_on_other_rows(**why)};
   return {std::nullopt, tx.new_rules()};
 }
 
 /// Runs the first step in each table, and estimates the duration of all steps from its rows.
-void try_steps(findings& into, const candidate& x, const contracts::contract_entry& changing,
-               contracts::transaction& tx, const storage::ledger_view& ledger,
-               const verification_environment& env, std::uint64_t& gas_left) {
+void try_steps(findings& into, const candidate& proposed,
+               const contracts::contract_entry& changing, contracts::transaction& tx,
+               const storage::ledger_view& ledger, const verification_environment& env,
+               std::uint64_t& gas_left) {
   using enum contracts::change_phase;
   // The factors are measured with `tally bench large`. A step takes the time to agree on a
   // block, and with storing three times as long as its execution here. Rewriting a row takes a
@@ -161,8 +162,8 @@ void try_steps(findings& into, const candidate& x, const contracts::contract_ent
       gas_left -= std::min(gas_left, tx.gas_used() - used);
       if (step && !step->misfits.empty()) {
         const auto bad = std::ranges::find_if_not(step->misfits, depends_on_other_rows);
-        if (bad != step->misfits.end()) return into.refuse(public_text(*bad, x));
-        note_waiting(into, public_text(step->misfits.front(), x));
+        if (bad != step->misfits.end()) return into.refuse(public_text(*bad, proposed));
+        note_waiting(into, public_text(step->misfits.front(), proposed));
       }
       if (step) checked_rows += step->rows;
       if (step && !step->is_last && step->rows > 0) step_rows = step->rows;
@@ -215,7 +216,7 @@ void note_removed_values(findings& into, const contracts::contract& before,
 
 /// Checks that the existing rows fit the candidate, by activating it in memory. If the tables
 /// are so large that it changes them in steps, only the first step of each is tried.
-void fit_rows(findings& into, const candidate& x, contracts::contract declared,
+void fit_rows(findings& into, const candidate& proposed, contracts::contract declared,
               const contracts::contract_set& now, const storage::ledger_view& ledger,
               const storage::ledger_head& head, const contracts::table_source& below,
               const verification_environment& env, std::uint64_t& gas_left) {
@@ -232,7 +233,7 @@ void fit_rows(findings& into, const candidate& x, contracts::contract declared,
   }
   contracts::overlay over;
   over.begin_block(head.height + 1);
-  auto tried = activate(x, now, head, over, below, code, gas_left);
+  auto tried = activate(proposed, now, head, over, below, code, gas_left);
   if (tried.can_wait && !declared.has_migrate) return note_waiting(into, *tried.why_not);
   if (tried.why_not) return into.refuse(std::move(*tried.why_not));
   const auto& entry = *tried.rules->find_entry(declared.name);
@@ -241,9 +242,9 @@ void fit_rows(findings& into, const candidate& x, contracts::contract declared,
                         gas_left);
   if (!entry.change) return;
   contracts::transaction tx(*tried.rules, over, below,
-                            facts_at(head, x.proposer, now.mesh().newest.epoch));
+                            facts_at(head, proposed.proposer, now.mesh().newest.epoch));
   tx.set_code_runner(&code);
-  try_steps(into, x, entry, tx, ledger, env, gas_left);
+  try_steps(into, proposed, entry, tx, ledger, env, gas_left);
 }
 
 // --- replay
@@ -274,21 +275,22 @@ void note_not_replayed(findings& into, const contracts::contract& before,
 
 /// Tries the candidate on the rows and operations of the ledger. Returns as `replay` does.
 std::set<std::string, std::less<>>
-try_on_ledger(findings& into, const candidate& x, const contracts::contract& declared,
+try_on_ledger(findings& into, const candidate& proposed, const contracts::contract& declared,
               const contracts::contract_set& now, const storage::ledger_view& ledger,
               const contracts::table_source& below, const verification_environment& env,
               std::uint64_t& gas_left) {
   // Nobody has approved this code yet. Whether rows fit would reveal something about them to
   // the proposer.
-  auto hidden = contracts::beyond_rights(now, declared, x.proposer);
+  auto hidden = contracts::beyond_rights(now, declared, proposed.proposer);
   // By settling, it could measure the credit of any party. See transaction_host::settle.
   if (const auto* balances = now.find_table("settlement.accounts");
-      !hidden && declared.has_code() && x.source.find("settle") != x.source.npos
-      && !contracts::may_read(*balances, x.proposer))
+      !hidden && declared.has_code() && proposed.source.find("settle") != proposed.source.npos
+      && !contracts::may_read(*balances, proposed.proposer))
     hidden = balances->full_name;
   if (hidden) {
     into.note("existing rows not checked, because its code could read " + *hidden + ", which "
-              + full_name(x.proposer) + " may not read; they are checked when it is activated");
+              + full_name(proposed.proposer)
+              + " may not read; they are checked when it is activated");
     return {};
   }
   const auto* present = now.find_entry(declared.name);
@@ -298,13 +300,14 @@ try_on_ledger(findings& into, const candidate& x, const contracts::contract& dec
     return {};
   }
   const auto head = sure(ledger.head(), env);
-  fit_rows(into, x, declared, now, ledger, head, below, env, gas_left);
+  fit_rows(into, proposed, declared, now, ledger, head, below, env, gas_left);
   if (!into.good || into.seconds || present == nullptr) return {};
   const auto activate_on = [&](contracts::overlay& over, const contracts::table_source& past,
                                contracts::engine& code) {
-    return activate(x, now, head, over, past, code, gas_left);
+    return activate(proposed, now, head, over, past, code, gas_left);
   };
-  return replay(into, {*present, activate_on, x.reads_public_rows ? described_differences : 0},
+  return replay(into,
+                {*present, activate_on, proposed.reads_public_rows ? described_differences : 0},
                 {ledger, below, now, head.height, env.fail}, env, gas_left);
 }
 

@@ -34,15 +34,16 @@ result<std::vector<lifecycle::waiting_proposal>> waiting(const node::context& co
   return found;
 }
 
-findings look_at(const node::context& context, const lifecycle::waiting_proposal& x) {
-  spdlog::info("contract proposal {}: verifying", x.id);
-  auto found =
-      verify(x.source, x.proposer,
-             {context.executor, *context.ledger, *context.batches, end_by_ledger}, x.proposed);
+findings look_at(const node::context& context, const lifecycle::waiting_proposal& proposal) {
+  spdlog::info("contract proposal {}: verifying", proposal.id);
+  auto found = verify(proposal.source, proposal.proposer,
+                      {context.executor, *context.ledger, *context.batches, end_by_ledger},
+                      proposal.proposed);
   spdlog::info("contract proposal {}: {}; {} tests passed, {} rows affected, {} operations "
                "replayed, {} of them with a different result{}{}",
-               x.id, found.good ? "good" : "not good", found.tests, found.rows, found.replayed,
-               found.differing, found.lines.empty() ? "" : ": ", found.text(logged_bytes));
+               proposal.id, found.good ? "good" : "not good", found.tests, found.rows,
+               found.replayed, found.differing, found.lines.empty() ? "" : ": ",
+               found.text(logged_bytes));
   return found;
 }
 

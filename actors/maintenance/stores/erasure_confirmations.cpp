@@ -222,8 +222,8 @@ public:
   }
 
 private:
-  static value_list identity(const order& x) {
-    return {*find(x.row, "id"), *find(x.row, "node"), *find(x.row, "number")};
+  static value_list identity(const order& ordered) {
+    return {*find(ordered.row, "id"), *find(ordered.row, "node"), *find(ordered.row, "number")};
   }
 
   static bytes encoded(const contracts::table& table, const value_list& values) {
@@ -232,8 +232,8 @@ private:
     return std::move(*key);
   }
 
-  result<bool> has_attested(const order& x) const {
-    auto key = identity(x);
+  result<bool> has_attested(const order& ordered) const {
+    auto key = identity(ordered);
     key.emplace_back(self_);
     TALLYMESH_TRY(const auto row, reader_.row(contracts::erasure::attestations_table, key));
     return row && contracts::number_in(*row, "removed_nodes") == awaited_.removed_nodes;
@@ -257,24 +257,25 @@ private:
   }
 
   /// Whether the same operation has ordered the erasure with this number.
-  result<bool> has_sibling(const order& x, std::int64_t number) const {
+  result<bool> has_sibling(const order& ordered, std::int64_t number) const {
     if (number < 0) return false;
-    auto key = identity(x);
+    auto key = identity(ordered);
     key.back() = value(number);
     TALLYMESH_TRY(const auto held,
                   ledger_.tables.row(orders_.full_name, encoded(orders_, key)));
     if (!held.row) return false;
     const auto other = contracts::erasure::order_of(contracts::stored_row(*held.row));
-    return other.height == x.request.height && other.position == x.request.position;
+    return other.height == ordered.request.height && other.position == ordered.request.position;
   }
 
-  result<owed> attestation_of(const order& x, const std::string& places) const {
-    const auto number = contracts::number_in(x.row, "number");
-    TALLYMESH_TRY(const auto has_previous, has_sibling(x, number - 1));
-    TALLYMESH_TRY(const auto has_next, has_sibling(x, number + 1));
+  result<owed> attestation_of(const order& ordered, const std::string& places) const {
+    const auto number = contracts::number_in(ordered.row, "number");
+    TALLYMESH_TRY(const auto has_previous, has_sibling(ordered, number - 1));
+    TALLYMESH_TRY(const auto has_next, has_sibling(ordered, number + 1));
     const erasure_place place{number, !has_previous, !has_next, places};
-    const auto signed_by = attest(place.bind(signer_for(context_, x.row)), x.request).signed_by;
-    const auto key = identity(x);
+    const auto signed_by =
+        attest(place.bind(signer_for(context_, ordered.row)), ordered.request).signed_by;
+    const auto key = identity(ordered);
     return owed{"erasure", "attest",
                 contracts::make_row({{"id", key[0]},
                                      {"node", key[1]},

@@ -27,10 +27,10 @@ struct moment {
   std::vector<lane_tip> cut_before;
   std::map<own_id, std::uint32_t> positions;
 
-  bool is_before(const erasure& x, const batch& batch, const operation& operation) const {
+  bool is_before(const erasure& order, const batch& batch, const operation& operation) const {
     if (batch.seq <= seq_of(cut_before, batch.lane)) return true;
     const auto at = positions.find({author_of(operation, batch.lane), operation.id});
-    return at != positions.end() && at->second <= x.position;
+    return at != positions.end() && at->second <= order.position;
   }
 };
 
@@ -221,11 +221,11 @@ private:
     std::set<std::string> tables;
     for (const auto& [row, history] : affected_.histories())
       rows_.push_back(history);
-    for (const auto& [row, x] : affected_.orders()) {
-      for (auto& each : contract_executor::subjects_of_row(x.table, x.key))
+    for (const auto& [row, order] : affected_.orders()) {
+      for (auto& each : contract_executor::subjects_of_row(order.table, order.key))
         searches_.push_back({std::move(each)});
-      if (tables.insert(x.table).second)
-        searches_.push_back({contract_executor::subject_of_table(x.table)});
+      if (tables.insert(order.table).second)
+        searches_.push_back({contract_executor::subject_of_table(order.table)});
     }
     histories_ = rows_;
     step_ = affected_.is_empty() ? &erasure_round::erase_arguments
@@ -310,11 +310,11 @@ private:
     if (!places_.empty()) return {};
     TALLYMESH_CHECK(context_.ledger->erasures.set_erased_through(through_, rows_));
     std::set<std::string> tables;
-    for (const auto& [row, x] : affected_.orders())
-      if (tables.insert(x.table).second) syncs_.forget_values(x.table);
-    for (const auto& [row, x] : affected_.orders())
+    for (const auto& [row, order] : affected_.orders())
+      if (tables.insert(order.table).second) syncs_.forget_values(order.table);
+    for (const auto& [row, order] : affected_.orders())
       spdlog::info("erased a row of {} and its history, as ordered by {}@{} at height {}",
-                   x.table, x.author, x.node, x.height);
+                   order.table, order.author, order.node, order.height);
     step_ = nullptr;
     return {};
   }
