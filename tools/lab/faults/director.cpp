@@ -46,10 +46,11 @@ void director::begin(sim::stage& stage) {
     stage.at(look_every_us, [this] { check_memory(); });
 }
 
-void director::carry_out(const timed_act& x) {
+void director::carry_out(const timed_act& scheduled) {
   if (stage_->healed()) return;
-  stage_->note("script line " + std::to_string(x.origin->line) + ": " + x.origin->text);
-  apply(*x.does);
+  stage_->note("script line " + std::to_string(scheduled.origin->line) + ": "
+               + scheduled.origin->text);
+  apply(*scheduled.does);
 }
 
 /// Schedules the end of an act that lasts for `when`. Without a time, the act is not undone
@@ -151,16 +152,16 @@ void director::apply(const act& action) {
   }
 }
 
-void director::break_lines(const act& x) {
+void director::break_lines(const act& action) {
   std::vector<nodes> sides;
-  for (const auto& each : x.sets)
+  for (const auto& each : action.sets)
     sides.push_back(resolve(each));
-  stage_->count(x.kind == verb::one_way ? sim::fault::one_way_partition
-                                        : sim::fault::partition);
-  const auto broken = interrupted_lines(x, std::move(sides), script_.nodes);
+  stage_->count(action.kind == verb::one_way ? sim::fault::one_way_partition
+                                             : sim::fault::partition);
+  const auto broken = interrupted_lines(action, std::move(sides), script_.nodes);
   for (const auto& [from, to] : broken)
     stage_->cut(from, to);
-  later(x.lasting, [this, broken] {
+  later(action.lasting, [this, broken] {
     for (const auto& [from, to] : broken)
       stage_->mend(from, to);
   });
@@ -168,18 +169,20 @@ void director::break_lines(const act& x) {
 
 static std::uint64_t per_mille(std::uint64_t ppm) { return (ppm + 999) / 1000; }
 
-static std::optional<sim::stage::quality> as_staged(const std::optional<line_quality>& x) {
-  if (!x) return std::nullopt;
-  return sim::stage::quality{x->min_delay.count(), x->max_delay.count(), per_mille(x->lost_ppm),
-                             per_mille(x->duplicated_ppm), x->bytes_per_s};
+static std::optional<sim::stage::quality>
+as_staged(const std::optional<line_quality>& quality) {
+  if (!quality) return std::nullopt;
+  return sim::stage::quality{quality->min_delay.count(), quality->max_delay.count(),
+                             per_mille(quality->lost_ppm), per_mille(quality->duplicated_ppm),
+                             quality->bytes_per_s};
 }
 
-void director::set_lines(const act& x) {
-  const auto some = resolve(x.sets[0]), others = resolve(x.sets[1]);
-  const auto before = faults::set_lines(lines_, some, others, x.quality);
+void director::set_lines(const act& action) {
+  const auto some = resolve(action.sets[0]), others = resolve(action.sets[1]);
+  const auto before = faults::set_lines(lines_, some, others, action.quality);
   for (const auto& [each, was] : before)
-    stage_->set_line(each.first, each.second, as_staged(x.quality));
-  later(x.lasting, [this, before] {
+    stage_->set_line(each.first, each.second, as_staged(action.quality));
+  later(action.lasting, [this, before] {
     restore_lines(lines_, before);
     for (const auto& [each, was] : before)
       stage_->set_line(each.first, each.second, as_staged(was));
@@ -221,13 +224,13 @@ void director::break_disk(const act& action, const nodes& targets) {
   });
 }
 
-void director::make_byzantine(const act& x, const nodes& targets) {
+void director::make_byzantine(const act& action, const nodes& targets) {
   namespace habits = sim::strategy;
   static constexpr std::uint32_t strategies[] = {
       habits::twins,     habits::rogue,   habits::lie,    habits::withhold, habits::equivocate,
       habits::fork_lane, habits::garbage, habits::replay, habits::hoard,    habits::mute};
   for (const auto each : targets)
-    stage_->become(each, strategies[static_cast<std::size_t>(x.habit)]);
+    stage_->become(each, strategies[static_cast<std::size_t>(action.habit)]);
 }
 
 void director::flood(const act& action, const nodes& targets) {
@@ -250,15 +253,15 @@ void director::flood(const act& action, const nodes& targets) {
                  });
 }
 
-void director::copy_disks(const act& x) {
-  for (const auto each : resolve(x.sets.front()))
-    copies_.insert_or_assign({each, x.time_span}, stage_->copy_disk(each));
+void director::copy_disks(const act& action) {
+  for (const auto each : resolve(action.sets.front()))
+    copies_.insert_or_assign({each, action.time_span}, stage_->copy_disk(each));
 }
 
-void director::restore(const act& x, const nodes& targets) {
+void director::restore(const act& action, const nodes& targets) {
   for (const auto each : targets)
-    stage_->restore(each, copies_.at({each, x.time_span}), x.with_votes);
-  later(x.lasting.value_or(restarted_after), [this, targets] {
+    stage_->restore(each, copies_.at({each, action.time_span}), action.with_votes);
+  later(action.lasting.value_or(restarted_after), [this, targets] {
     for (const auto each : targets)
       stage_->start(each);
   });
@@ -300,31 +303,32 @@ std::vector<std::uint16_t> director::honest_running() const {
 }
 
 void director::expect(verb verb, duration within) {
-  expectation x{verb, stage_->now_us(), within.count(), honest_running(), 0};
-  for (const auto each : x.nodes)
-    x.height = std::max(x.height, stage_->disk(each).ledger().size());
-  check_expectation(x);
+  expectation expected{verb, stage_->now_us(), within.count(), honest_running(), 0};
+  for (const auto each : expected.nodes)
+    expected.height = std::max(expected.height, stage_->disk(each).ledger().size());
+  check_expectation(expected);
 }
 
-void director::check_expectation(const expectation& x) {
-  const auto why = why_not(x);
+void director::check_expectation(const expectation& expected) {
+  const auto why = why_not(expected);
   if (why.empty() || stage_->over()) return;
-  if (stage_->now_us() < x.since_us + x.within_us)
-    return stage_->at(stage_->now_us() + look_every_us, [this, x] { check_expectation(x); });
+  if (stage_->now_us() < expected.since_us + expected.within_us)
+    return stage_->at(stage_->now_us() + look_every_us,
+                      [this, expected] { check_expectation(expected); });
   stage_->report(-1,
-                 std::string(to_string(x.kind)) + " within "
-                     + duration_text(microseconds(x.within_us)),
-                 "from " + duration_text(microseconds(x.since_us)) + " on: " + why);
+                 std::string(to_string(expected.kind)) + " within "
+                     + duration_text(microseconds(expected.within_us)),
+                 "from " + duration_text(microseconds(expected.since_us)) + " on: " + why);
 }
 
-std::string director::why_not(const expectation& x) const {
-  if (x.kind == verb::quiet) return why_not_quiet();
-  for (const auto each : x.nodes) {
+std::string director::why_not(const expectation& expected) const {
+  if (expected.kind == verb::quiet) return why_not_quiet();
+  for (const auto each : expected.nodes) {
     const auto node = "n" + std::to_string(each + 1);
     if (!stage_->running(each) || stage_->stopped(each)) return node + " does not run";
-    if (const auto height = stage_->disk(each).ledger().size(); height < x.height)
+    if (const auto height = stage_->disk(each).ledger().size(); height < expected.height)
       return node + " is at height " + std::to_string(height - 1) + ", not at "
-             + std::to_string(x.height - 1);
+             + std::to_string(expected.height - 1);
   }
   return {};
 }
@@ -347,17 +351,17 @@ void director::before_healing() {
 
 // --- clients
 
-void director::plan_load(const load& x) {
-  const auto until = std::min(x.until.value_or(script_.heal), script_.heal);
-  const auto at = script_.nodes_of(x);
-  const auto gap_us = static_cast<std::int64_t>(1'000'000 / x.rate_per_s);
-  for (auto when = x.from.count(); when < until.count();
+void director::plan_load(const load& load) {
+  const auto until = std::min(load.until.value_or(script_.heal), script_.heal);
+  const auto at = script_.nodes_of(load);
+  const auto gap_us = static_cast<std::int64_t>(1'000'000 / load.rate_per_s);
+  for (auto when = load.from.count(); when < until.count();
        when += std::max<std::int64_t>(1, chance_.between(gap_us / 2, gap_us * 3 / 2)))
-    stage_->at(when, [this, &x, to = x.is_shared ? at : nodes{chance_.pick(at)}] {
-      auto operation = new_operation(x.size_bytes);
-      if (x.is_shared) {
+    stage_->at(when, [this, &load, to = load.is_shared ? at : nodes{chance_.pick(at)}] {
+      auto operation = new_operation(load.size_bytes);
+      if (load.is_shared) {
         operation.author = "shared";
-        operation.home = script_.home_of(x);
+        operation.home = script_.home_of(load);
         operation.author_signature = sim::quick_author_signature(*operation.home, operation);
       }
       hand_in(operation, to);
@@ -365,15 +369,15 @@ void director::plan_load(const load& x) {
 }
 
 operation director::new_operation(std::uint64_t size_bytes) {
-  operation x;
-  for (auto& each : x.id.raw)
+  operation created;
+  for (auto& each : created.id.raw)
     each = static_cast<std::uint8_t>(chance_.next());
-  x.contract = "simulated";
-  x.action = "store";
-  x.author = "client";
-  put(x.arguments, "row", bytes(size_bytes));
+  created.contract = "simulated";
+  created.action = "store";
+  created.author = "client";
+  put(created.arguments, "row", bytes(size_bytes));
   stage_->count_operation();
-  return x;
+  return created;
 }
 
 bool director::is_up(std::uint16_t node) const {
@@ -381,23 +385,23 @@ bool director::is_up(std::uint16_t node) const {
 }
 
 void director::submit(const operation& operation, std::uint16_t node) {
-  auto x = operation;
-  if (x.home == node) x.home.reset();
-  stage_->submit(node, x);
+  auto copy = operation;
+  if (copy.home == node) copy.home.reset();
+  stage_->submit(node, copy);
 }
 
 /// Submits an operation to the nodes that are up, and keeps it open until `poll_clients` finds
 /// it executed at an honest one.
 void director::hand_in(const operation& operation, const nodes& to) {
-  open_operation x{operation, {}};
+  open_operation pending{operation, {}};
   for (const auto node : to)
-    x.at.push_back({node, is_up(node) ? stage_->life(node) : 0});
+    pending.at.push_back({node, is_up(node) ? stage_->life(node) : 0});
   // Clients that use only Byzantine nodes have no guarantees.
   const auto honest =
       std::find_if(to.begin(), to.end(), [this](auto node) { return stage_->honest(node); });
   if (honest != to.end()) {
     clients_.submitted(operation.id.hex(), *honest, microseconds(stage_->now_us()));
-    open_.push_back(std::move(x));
+    open_.push_back(std::move(pending));
   }
   for (const auto node : to)
     if (is_up(node)) submit(operation, node);
@@ -406,16 +410,16 @@ void director::hand_in(const operation& operation, const nodes& to) {
 /// A client that got no answer submits the operation again after each restart of a node.
 void director::poll_clients() {
   if (stage_->over()) return;
-  std::erase_if(open_, [&](open_operation& x) {
-    for (auto& [node, submitted_life] : x.at) {
+  std::erase_if(open_, [&](open_operation& pending) {
+    for (auto& [node, submitted_life] : pending.at) {
       if (!is_up(node)) continue;
-      if (stage_->honest(node) && stage_->disk(node).executed(x.op.id)) {
-        clients_.acknowledged(x.op.id.hex(), node, microseconds(stage_->now_us()));
+      if (stage_->honest(node) && stage_->disk(node).executed(pending.op.id)) {
+        clients_.acknowledged(pending.op.id.hex(), node, microseconds(stage_->now_us()));
         return true;
       }
       if (submitted_life == stage_->life(node)) continue;
       submitted_life = stage_->life(node);
-      submit(x.op, node);
+      submit(pending.op, node);
     }
     return false;
   });

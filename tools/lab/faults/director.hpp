@@ -46,29 +46,29 @@ private:
 
   void begin(simulation::stage& stage);
   void finish(simulation::stage& stage);
-  void plan_load(const load& x);
-  void carry_out(const timed_act& x);
+  void plan_load(const load& load);
+  void carry_out(const timed_act& scheduled);
   void apply(const act& action);
   void later(const std::optional<duration>& when, simulation::action undo);
 
   using nodes = node_numbers;
   nodes resolve(const node_set& set);
-  void break_lines(const act& x);
-  void set_lines(const act& x);
+  void break_lines(const act& action);
+  void set_lines(const act& action);
   void kill(const nodes& targets, const std::optional<duration>& lasting);
   void break_disk(const act& action, const nodes& targets);
-  void make_byzantine(const act& x, const nodes& targets);
+  void make_byzantine(const act& action, const nodes& targets);
   void flood(const act& action, const nodes& targets);
   void crash_at(const act& action, const nodes& targets);
   void expect_live(duration within);
   void expect(verb verb, duration within);
-  void check_expectation(const expectation& x);
+  void check_expectation(const expectation& expected);
   std::vector<std::uint16_t> honest_running() const;
-  std::string why_not(const expectation& x) const;
+  std::string why_not(const expectation& expected) const;
   std::string why_not_quiet() const;
   void before_healing();
-  void copy_disks(const act& x);
-  void restore(const act& x, const nodes& targets);
+  void copy_disks(const act& action);
+  void restore(const act& action, const nodes& targets);
 
   bool is_up(std::uint16_t node) const;
   operation new_operation(std::uint64_t size_bytes);

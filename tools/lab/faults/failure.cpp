@@ -43,9 +43,9 @@ result<void> write_file(const std::filesystem::path& file, const std::string& te
   return {};
 }
 
-std::string verdict_text(const script& script, const simulated_outcome& x) {
-  std::string text = script.name + "\nseed " + std::to_string(x.seed) + '\n';
-  for (const auto& each : x.findings)
+std::string verdict_text(const script& script, const simulated_outcome& outcome) {
+  std::string text = script.name + "\nseed " + std::to_string(outcome.seed) + '\n';
+  for (const auto& each : outcome.findings)
     text += to_string(each) + '\n';
   return text;
 }

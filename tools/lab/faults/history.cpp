@@ -11,10 +11,10 @@ void client_history::submitted(const operation_name& name, std::uint16_t node, d
 
 void client_history::acknowledged(const operation_name& name, std::uint16_t node,
                                   duration when) {
-  auto& x = entries_[name];
-  if (x.acknowledged) return;
-  x.node = node;
-  x.acknowledged = when;
+  auto& record = entries_[name];
+  if (record.acknowledged) return;
+  record.node = node;
+  record.acknowledged = when;
   ++acknowledgements_;
 }
 
@@ -31,8 +31,9 @@ bool client_history::is_acknowledged(const operation_name& name) const {
 }
 
 bool client_history::was_live(duration since, duration until) const {
-  for (const auto& [name, x] : entries_)
-    if (x.submitted >= since && x.acknowledged && *x.acknowledged <= until) return true;
+  for (const auto& [name, record] : entries_)
+    if (record.submitted >= since && record.acknowledged && *record.acknowledged <= until)
+      return true;
   return false;
 }
 
@@ -104,8 +105,9 @@ void check_refusals(const client_history& clients, std::vector<finding>& found) 
 
 } // namespace
 
-std::string to_string(const finding& x) {
-  return x.violated ? std::string(to_string(*x.violated)) + ": " + x.text : x.text;
+std::string to_string(const finding& found) {
+  return found.violated ? std::string(to_string(*found.violated)) + ": " + found.text
+                        : found.text;
 }
 
 bool has_expired(std::string_view result) {

@@ -56,7 +56,7 @@ struct finding {
   std::string text;
 };
 /// The check, if there is one, and the text.
-std::string to_string(const finding& x);
+std::string to_string(const finding& found);
 
 /// Whether this result of an operation can be caused by a wrong clock.
 bool has_expired(std::string_view result);

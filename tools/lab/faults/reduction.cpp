@@ -8,7 +8,7 @@ namespace {
 
 using kind = statement::kind;
 
-bool can_go(const statement& x) { return x.type <= kind::every; }
+bool can_go(const statement& statement) { return statement.type <= kind::every; }
 
 /// Removes `count` removable statements, starting with number `first`.
 script without(const script& original, std::size_t first, std::size_t count) {
@@ -23,9 +23,9 @@ script without(const script& original, std::size_t first, std::size_t count) {
   return reduced;
 }
 
-std::size_t removable(const script& x) {
+std::size_t removable(const script& script) {
   return static_cast<std::size_t>(
-      std::count_if(x.statements.begin(), x.statements.end(), can_go));
+      std::count_if(script.statements.begin(), script.statements.end(), can_go));
 }
 
 } // namespace

@@ -38,11 +38,12 @@ std::optional<check> check_of(std::string_view rule) {
   return std::nullopt;
 }
 
-finding to_finding(const simulation::violation& x) {
-  return {check_of(x.rule),
-          "at " + duration_text(std::chrono::milliseconds(x.at_ms)) + ", "
-              + (x.node < 0 ? std::string("the mesh") : "n" + std::to_string(x.node + 1))
-              + ": [" + x.rule + "] " + count_from_one(x.text)};
+finding to_finding(const simulation::violation& violation) {
+  return {check_of(violation.rule),
+          "at " + duration_text(std::chrono::milliseconds(violation.at_ms)) + ", "
+              + (violation.node < 0 ? std::string("the mesh")
+                                    : "n" + std::to_string(violation.node + 1))
+              + ": [" + violation.rule + "] " + count_from_one(violation.text)};
 }
 
 } // namespace

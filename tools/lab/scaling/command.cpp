@@ -26,18 +26,19 @@ struct options : costs {
 
 using series = std::map<std::uint16_t, outcome>; ///< by number of nodes
 
-const auto& busiest(const outcome& x) {
-  return *std::ranges::max_element(x.busy, {}, [](const auto& each) { return each.second; });
+const auto& busiest(const outcome& measured) {
+  return *std::ranges::max_element(measured.busy, {},
+                                   [](const auto& each) { return each.second; });
 }
 
 std::string percent(double share) { return grouped(std::lround(100 * share)) + " %"; }
 
 /// What limits the throughput: a resource that is busy most of the time, or else waiting.
-std::string bound_of(const outcome& x) {
-  const auto& [name, share] = busiest(x);
+std::string bound_of(const outcome& measured) {
+  const auto& [name, share] = busiest(measured);
 
   if (share > 0.6) return name;
-  return x.unsealed > 0.5 ? "lane window" : "round trips";
+  return measured.unsealed > 0.5 ? "lane window" : "round trips";
 }
 
 void print(const load& offered, const series& results) {
@@ -61,24 +62,25 @@ void print(const load& offered, const series& results) {
   std::cout << std::endl;
 }
 
-json::value as_json(const load& offered, std::uint16_t nodes, const outcome& x) {
+json::value as_json(const load& offered, std::uint16_t nodes, const outcome& measured) {
   return {{"workload", offered.name},
           {"nodes", nodes},
-          {"operations_per_s", x.operations_per_s},
-          {"p50_ms", x.p50_ms},
-          {"p99_ms", x.p99_ms},
-          {"messages_per_operation", x.messages_per_operation},
-          {"real_event_us", x.real_event_us},
-          {"bound_by", bound_of(x)},
-          {"busy", json::value_from(x.busy)}};
+          {"operations_per_s", measured.operations_per_s},
+          {"p50_ms", measured.p50_ms},
+          {"p99_ms", measured.p99_ms},
+          {"messages_per_operation", measured.messages_per_operation},
+          {"real_event_us", measured.real_event_us},
+          {"bound_by", bound_of(measured)},
+          {"busy", json::value_from(measured.busy)}};
 }
 
 void add_line(chart& to, const load& offered, const series& results, double outcome::*figure) {
   chart::line line{offered.name + (", " + grouped(offered.clients)) + " in flight",
                    to.lines.size()};
-  for (const auto& [nodes, x] : results) {
-    line.points.emplace_back(nodes, x.*figure);
-    line.notes.push_back(figure == &outcome::p50_ms ? rounded(x.p50_ms) : bound_of(x));
+  for (const auto& [nodes, measured] : results) {
+    line.points.emplace_back(nodes, measured.*figure);
+    line.notes.push_back(figure == &outcome::p50_ms ? rounded(measured.p50_ms)
+                                                    : bound_of(measured));
   }
   to.lines.push_back(line);
 }

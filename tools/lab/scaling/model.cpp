@@ -231,8 +231,8 @@ private:
   }
 
   template <class Actor>
-  void set_alarm(node& self, Actor& actor, const machines::set_alarm& x) {
-    at(x.at_monotonic_ms * 1000.0, [this, &self, &actor, alarm = ++actor.alarm] {
+  void set_alarm(node& self, Actor& actor, const machines::set_alarm& effect) {
+    at(effect.at_monotonic_ms * 1000.0, [this, &self, &actor, alarm = ++actor.alarm] {
       if (alarm == actor.alarm) handle(self, actor, machines::alarm_rang{});
     });
   }
@@ -242,34 +242,38 @@ private:
   /// Passes messages between the two machines. The remaining effects matter only after restarts
   /// or attacks.
   template <class Effect>
-  void carry(node& self, const Effect& x) {
+  void carry(node& self, const Effect& effect) {
     if constexpr (std::is_convertible_v<Effect, decltype(consensus::event::payload)>)
-      handle(self, self.agreement, x);
+      handle(self, self.agreement, effect);
     if constexpr (std::is_convertible_v<Effect, decltype(mempool::event::payload)>)
-      handle(self, self.lanes, x);
+      handle(self, self.lanes, effect);
   }
-  void carry(node& self, const machines::send& x) { transmit(self, x.message, {x.to}); }
-  void carry(node& self, const machines::multicast& x) { transmit(self, x.message, x.to); }
-  void carry(node& self, const machines::broadcast& x) {
-    const bool to_all = votes(self.index) && machines::concerns_observers(x.message);
+  void carry(node& self, const machines::send& effect) {
+    transmit(self, effect.message, {effect.to});
+  }
+  void carry(node& self, const machines::multicast& effect) {
+    transmit(self, effect.message, effect.to);
+  }
+  void carry(node& self, const machines::broadcast& effect) {
+    const bool to_all = votes(self.index) && machines::concerns_observers(effect.message);
     const std::size_t count = to_all ? nodes_.size() : size_.voters;
     std::vector<node_index> recipients;
     for (std::size_t i = 1; i <= count; ++i)
       if (const auto to = (self.index + i) % count; to != self.index) recipients.push_back(to);
-    transmit(self, x.message, recipients);
+    transmit(self, effect.message, recipients);
   }
-  void carry(node&, const mempool::persist& x) { batches_.commit(x.batches); }
-  void carry(node&, const mempool::admitted& x) {
-    unsealed_us_ += now_us_ - requests_[x.ticket].began_us;
+  void carry(node&, const mempool::persist& effect) { batches_.commit(effect.batches); }
+  void carry(node&, const mempool::admitted& effect) {
+    unsealed_us_ += now_us_ - requests_[effect.ticket].began_us;
   }
-  void carry(node& self, const mempool::serve_batches& x) {
-    transmit(self, batches_.read_batches(x.request, 8), {x.to});
+  void carry(node& self, const mempool::serve_batches& effect) {
+    transmit(self, batches_.read_batches(effect.request, 8), {effect.to});
   }
 
-  void carry(node& self, const consensus::serve_range& x) {
+  void carry(node& self, const consensus::serve_range& effect) {
     fetched_range answer;
     std::size_t finalized = 0;
-    for (auto i = x.from - 1; i < self.ledger.size(); ++i) {
+    for (auto i = effect.from - 1; i < self.ledger.size(); ++i) {
       if (finalized > 0 && answer.blocks.size() >= range_blocks) break;
       answer.blocks.push_back(self.ledger[i].block);
       if (!self.ledger[i].finalization) continue;
@@ -277,7 +281,7 @@ private:
       finalized = answer.blocks.size();
     }
     answer.blocks.resize(finalized);
-    if (finalized > 0) transmit(self, answer, {x.to});
+    if (finalized > 0) transmit(self, answer, {effect.to});
   }
 
   /// The first node that reaches a height executes it for all.

@@ -43,7 +43,7 @@ private:
   void read_crash(words& words, act& into);
   void read_lasting(words& words, act& into);
   void add_heal(words& words, duration when);
-  duration looked_at_until(const statement& x) const;
+  duration looked_at_until(const statement& parsed) const;
   void finish();
   void check_byzantine();
   void check_members();
@@ -436,9 +436,9 @@ void parser::read_actor(words& line, act& fault) {
     line.fail_here("a node pauses an actor for 100ms to 60s");
 }
 
-void parser::read_faulty(words& words, act& x) {
-  x.sets.push_back(words.set());
-  for (const auto& each : x.sets.front())
+void parser::read_faulty(words& words, act& action) {
+  action.sets.push_back(words.set());
+  for (const auto& each : action.sets.front())
     if (each.kind != node_selector::scope::node)
       words.fail_here("who counts as faulty must be known by name: write n3");
 }
@@ -461,53 +461,54 @@ void parser::read_partition(words& words, act& action) {
                         + " stands on two sides: leave it on one");
 }
 
-void parser::read_disk(words& words, act& x) {
-  x.sets.push_back(words.set());
-  x.disk = static_cast<disk_fault>(
+void parser::read_disk(words& words, act& action) {
+  action.sets.push_back(words.set());
+  action.disk = static_cast<disk_fault>(
       words.one_of("what is wrong with the disk", {"full", "eio", "torn", "slow"}));
 }
 
-void parser::read_flood(words& words, act& x) {
-  x.sets.push_back(words.set());
+void parser::read_flood(words& words, act& action) {
+  action.sets.push_back(words.set());
   words.expect("with",
                "'with operations', 'with garbage', 'with strangers' or 'with slow_readers'");
-  x.flood = static_cast<flood_of>(
+  action.flood = static_cast<flood_of>(
       words.one_of("what comes", {"operations", "garbage", "strangers", "slow_readers"}));
   words.expect("rate", "'rate' and how many a second, such as 'rate 500/s'");
-  x.rate_per_s = words.rate("500/s", script_limits::rate_per_s);
+  action.rate_per_s = words.rate("500/s", script_limits::rate_per_s);
   if (!words.failed() && !words.next_is("for")) words.fail_next("for how long? write 'for 2s'");
 }
 
-void parser::read_crash(words& words, act& x) {
-  x.sets.push_back(words.set());
+void parser::read_crash(words& words, act& action) {
+  action.sets.push_back(words.set());
   const auto moment = words.one_of("a moment", {"before", "after"});
   const auto point = words.one_of("a point", {"persist", "send"});
-  x.moment = static_cast<crash_moment>(point * 2 + moment);
-  if (!words.at_end() && !words.next_is("for")) x.count = words.number("3", 1, 100'000);
+  action.moment = static_cast<crash_moment>(point * 2 + moment);
+  if (!words.at_end() && !words.next_is("for")) action.count = words.number("3", 1, 100'000);
 }
 
-void parser::read_lasting(words& words, act& x) {
+void parser::read_lasting(words& words, act& action) {
   if (!words.take("for")) return;
-  x.lasting = words.time("4s");
+  action.lasting = words.time("4s");
   using enum verb;
   for (const auto each : {start, resume, lose_vote_log, live, converged, quiet, byzantine})
-    if (x.kind == each)
-      words.fail_here(std::string("'") + std::string(to_string(x.kind))
+    if (action.kind == each)
+      words.fail_here(std::string("'") + std::string(to_string(action.kind))
                       + "' is done at once: leave 'for' away");
 }
 
 // --- checks of the whole script
 
-static duration first_time(const statement& x) {
-  return x.type == statement::kind::every ? x.from.value_or(x.when) : x.when;
+static duration first_time(const statement& parsed) {
+  return parsed.type == statement::kind::every ? parsed.from.value_or(parsed.when)
+                                               : parsed.when;
 }
 
 /// When a check before healing ends at the latest; 0 for other statements.
-duration parser::looked_at_until(const statement& x) const {
-  const auto does = x.does.kind;
+duration parser::looked_at_until(const statement& parsed) const {
+  const auto does = parsed.does.kind;
   if (does != verb::live && does != verb::converged && does != verb::quiet) return {};
-  const bool once = x.type == statement::kind::at;
-  return (once ? x.when : x.until.value_or(script_.heal)) + x.does.time_span;
+  const bool once = parsed.type == statement::kind::at;
+  return (once ? parsed.when : parsed.until.value_or(script_.heal)) + parsed.does.time_span;
 }
 
 void parser::finish() {

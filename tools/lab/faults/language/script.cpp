@@ -5,42 +5,44 @@
 
 namespace tallymesh::faults {
 
-std::string_view to_string(check x) {
+std::string_view to_string(check kind) {
   static constexpr std::string_view names[] = {
       "no_divergence",  "no_lost_ack", "no_double_vote",  "exactly_once", "balances_zero",
       "bounded_memory", "converged",   "all_acked_final", "quiet"};
   static_assert(std::size(names) == check_count);
-  return names[static_cast<std::size_t>(x)];
+  return names[static_cast<std::size_t>(kind)];
 }
 
-std::string_view to_string(verb x) {
+std::string_view to_string(verb kind) {
   static constexpr std::string_view names[] = {
       "partition",     "one way",    "cut",       "link",       "kill",       "start",
       "stop",          "continue",   "disk",      "clock",      "flood",      "byzantine",
       "lose vote log", "restore",    "wipe",      "checkpoint", "kill_actor", "pause_actor",
       "crash",         "power loss", "add",       "remove",     "rekey",      "recover",
       "heal",          "live",       "converged", "quiet"};
-  return names[static_cast<std::size_t>(x)];
+  return names[static_cast<std::size_t>(kind)];
 }
 
-bool changes_members(verb x) { return x == verb::add || x == verb::remove || x == verb::rekey; }
-
-bool makes_faulty(verb x) {
-  return x == verb::byzantine || x == verb::lose_vote_log || x == verb::restore
-         || x == verb::wipe;
+bool changes_members(verb kind) {
+  return kind == verb::add || kind == verb::remove || kind == verb::rekey;
 }
 
-std::string_view to_string(flood_of x) {
+bool makes_faulty(verb kind) {
+  return kind == verb::byzantine || kind == verb::lose_vote_log || kind == verb::restore
+         || kind == verb::wipe;
+}
+
+std::string_view to_string(flood_of kind) {
   static constexpr std::string_view names[] = {"operations", "garbage", "strangers",
                                                "slow_readers"};
-  return names[static_cast<std::size_t>(x)];
+  return names[static_cast<std::size_t>(kind)];
 }
 
-std::string_view to_string(byzantine_habit x) {
+std::string_view to_string(byzantine_habit habit) {
   static constexpr std::string_view names[] = {"twin",       "rogue",     "liar",   "withhold",
                                                "equivocate", "fork lane", "babble", "replay",
                                                "hoard",      "mute"};
-  return names[static_cast<std::size_t>(x)];
+  return names[static_cast<std::size_t>(habit)];
 }
 
 std::vector<party> unnamed_nodes(std::uint16_t count) {
@@ -61,9 +63,9 @@ std::vector<const call*> script::calls() const {
   return all;
 }
 
-bool script::expects(check x) const {
+bool script::expects(check kind) const {
   return std::any_of(statements.begin(), statements.end(), [&](const auto& each) {
-    return std::find(each.checks.begin(), each.checks.end(), x) != each.checks.end();
+    return std::find(each.checks.begin(), each.checks.end(), kind) != each.checks.end();
   });
 }
 
@@ -87,10 +89,10 @@ std::vector<std::uint16_t> script::byzantine(std::optional<byzantine_habit> habi
   return {found.begin(), found.end()};
 }
 
-std::vector<std::uint16_t> script::named_by(verb x) const {
+std::vector<std::uint16_t> script::named_by(verb kind) const {
   std::set<std::uint16_t> found;
   for (const auto& each : statements)
-    if (each.does.kind == x) add_named(each.does.sets.front(), found);
+    if (each.does.kind == kind) add_named(each.does.sets.front(), found);
   return {found.begin(), found.end()};
 }
 
@@ -108,18 +110,18 @@ std::vector<std::uint16_t> script::unreliable() const {
   return {found.begin(), found.end()};
 }
 
-std::vector<std::uint16_t> script::nodes_of(const load& x) const {
+std::vector<std::uint16_t> script::nodes_of(const load& load) const {
   std::set<std::uint16_t> found;
-  add_named(x.at, found);
-  for (const auto& each : x.at)
+  add_named(load.at, found);
+  for (const auto& each : load.at)
     for (std::uint16_t i = 0; each.kind == node_selector::scope::all && i < nodes; ++i)
       found.insert(i);
   return {found.begin(), found.end()};
 }
 
-std::optional<std::uint16_t> script::home_of(const load& x) const {
+std::optional<std::uint16_t> script::home_of(const load& load) const {
   const auto unreliable = byzantine();
-  for (const auto each : nodes_of(x))
+  for (const auto each : nodes_of(load))
     if (std::find(unreliable.begin(), unreliable.end(), each) == unreliable.end()) return each;
   return std::nullopt;
 }
@@ -158,8 +160,8 @@ std::vector<timed_act> timeline(const script& script) {
   return acts;
 }
 
-std::string duration_text(duration x) {
-  const auto us = x.count();
+std::string duration_text(duration time) {
+  const auto us = time.count();
   const auto in = [&](std::int64_t unit, const char* name) {
     return std::to_string(us / unit) + name;
   };
@@ -221,18 +223,21 @@ static std::string percent(std::uint64_t ppm) {
   return text + " %";
 }
 
-static std::string in_words(const line_quality& x) {
-  auto text = "messages take " + duration_text(x.min_delay)
-              + (x.max_delay != x.min_delay ? " to " + duration_text(x.max_delay) : "");
-  if (x.lost_ppm > 0) text += ", " + percent(x.lost_ppm) + " are lost";
-  if (x.duplicated_ppm > 0) text += ", " + percent(x.duplicated_ppm) + " arrive twice";
-  if (x.bytes_per_s > 0)
-    text += ", at most " + std::to_string(x.bytes_per_s) + " bytes a second";
+static std::string in_words(const line_quality& quality) {
+  auto text =
+      "messages take " + duration_text(quality.min_delay)
+      + (quality.max_delay != quality.min_delay ? " to " + duration_text(quality.max_delay)
+                                                : "");
+  if (quality.lost_ppm > 0) text += ", " + percent(quality.lost_ppm) + " are lost";
+  if (quality.duplicated_ppm > 0)
+    text += ", " + percent(quality.duplicated_ppm) + " arrive twice";
+  if (quality.bytes_per_s > 0)
+    text += ", at most " + std::to_string(quality.bytes_per_s) + " bytes a second";
   return text;
 }
 
-static std::string in_words(flood_of x) {
-  switch (x) {
+static std::string in_words(flood_of kind) {
+  switch (kind) {
   case flood_of::operations:
     return " operations";
   case flood_of::garbage:

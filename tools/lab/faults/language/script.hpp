@@ -141,13 +141,13 @@ enum class check : std::uint8_t {
   quiet,
 };
 constexpr std::size_t check_count = static_cast<std::size_t>(check::quiet) + 1;
-std::string_view to_string(check x);
-std::string_view to_string(verb x);
+std::string_view to_string(check kind);
+std::string_view to_string(verb kind);
 /// The nodes then count as faulty, and the script must give them by number.
-bool makes_faulty(verb x);
-bool changes_members(verb x);
-std::string_view to_string(flood_of x);
-std::string_view to_string(byzantine_habit x);
+bool makes_faulty(verb kind);
+bool changes_members(verb kind);
+std::string_view to_string(flood_of kind);
+std::string_view to_string(byzantine_habit habit);
 
 /// A node, or a party that a node hosts.
 struct party {
@@ -221,22 +221,22 @@ struct script {
   std::uint16_t faulty() const { return static_cast<std::uint16_t>((fewest_voters() - 1) / 3); }
   int fewest_voters() const;
   /// The nodes of all acts with this verb, ascending.
-  std::vector<std::uint16_t> named_by(verb x) const;
+  std::vector<std::uint16_t> named_by(verb kind) const;
   /// The nodes of genesis; the others are added.
   std::uint16_t founders() const {
     return static_cast<std::uint16_t>(nodes - named_by(verb::add).size());
   }
-  bool expects(check x) const;
+  bool expects(check kind) const;
   /// The longest time of a `within T after heal`.
   duration settle_within() const;
   /// All Byzantine nodes, or those with this habit.
   std::vector<std::uint16_t> byzantine(std::optional<byzantine_habit> habit = {}) const;
   /// All nodes that count as faulty: Byzantine ones, and those that lose or forget votes.
   std::vector<std::uint16_t> unreliable() const;
-  std::vector<std::uint16_t> nodes_of(const load& x) const;
+  std::vector<std::uint16_t> nodes_of(const load& load) const;
   /// The node that the account of a shared load belongs to: the first one that is never
   /// Byzantine, because a node can speak for its own accounts. None if all are.
-  std::optional<std::uint16_t> home_of(const load& x) const;
+  std::optional<std::uint16_t> home_of(const load& load) const;
   /// Converts the script back to text.
   std::string text() const;
 };
@@ -253,7 +253,7 @@ struct timed_act {
 /// Sorted by time. An `every` statement gives one entry for each repetition.
 std::vector<timed_act> timeline(const script& script);
 
-std::string duration_text(duration x);
+std::string duration_text(duration time);
 /// Describes the script, for `tally faults explain`.
 std::string explain(const script& script);
 

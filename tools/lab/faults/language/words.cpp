@@ -13,33 +13,33 @@ namespace {
 bool is_space(char x) { return x == ' ' || x == '\t' || x == '\r'; }
 bool is_mark(char x) { return x == '{' || x == '}' || x == '|' || x == ','; }
 
-/// Reads a decimal number in millionths and removes it from the start of `x`.
-std::optional<std::int64_t> take_decimal(std::string_view& x) {
+/// Reads a decimal number in millionths and removes it from the start of `text`.
+std::optional<std::int64_t> take_decimal(std::string_view& text) {
   std::int64_t whole = 0, part = 0, scale = 1'000'000;
   std::size_t digits = 0, at = 0;
-  for (; at < x.size() && x[at] >= '0' && x[at] <= '9'; ++at, ++digits) {
+  for (; at < text.size() && text[at] >= '0' && text[at] <= '9'; ++at, ++digits) {
     if (digits == 9) return std::nullopt; // more than any limit
-    whole = whole * 10 + (x[at] - '0');
+    whole = whole * 10 + (text[at] - '0');
   }
   if (digits == 0) return std::nullopt;
-  if (at + 1 < x.size() && x[at] == '.' && x[at + 1] >= '0' && x[at + 1] <= '9')
-    for (++at; at < x.size() && x[at] >= '0' && x[at] <= '9' && scale > 1; ++at) {
+  if (at + 1 < text.size() && text[at] == '.' && text[at + 1] >= '0' && text[at + 1] <= '9')
+    for (++at; at < text.size() && text[at] >= '0' && text[at] <= '9' && scale > 1; ++at) {
       scale /= 10;
-      part += (x[at] - '0') * scale;
+      part += (text[at] - '0') * scale;
     }
-  x.remove_prefix(at);
+  text.remove_prefix(at);
   return whole * 1'000'000 + part;
 }
 
-std::optional<duration> to_duration(std::string_view x) {
-  const auto value = take_decimal(x);
+std::optional<duration> to_duration(std::string_view text) {
+  const auto value = take_decimal(text);
   if (!value) return std::nullopt;
   std::int64_t us = 0;
-  if (x == "us") us = 1;
-  if (x == "ms") us = 1'000;
-  if (x == "s") us = 1'000'000;
-  if (x == "min") us = 60'000'000;
-  if (x == "h") us = 3'600'000'000;
+  if (text == "us") us = 1;
+  if (text == "ms") us = 1'000;
+  if (text == "s") us = 1'000'000;
+  if (text == "min") us = 60'000'000;
+  if (text == "h") us = 3'600'000'000;
   if (us == 0) return std::nullopt;
   // Whole units and fractions separately, because an hour times the value would overflow.
   const auto whole = *value / 1'000'000, part = *value % 1'000'000;
@@ -47,15 +47,15 @@ std::optional<duration> to_duration(std::string_view x) {
   return duration(whole * us + part * us / 1'000'000);
 }
 
-std::optional<std::uint64_t> to_size(std::string_view x, std::uint64_t max) {
-  const auto value = take_decimal(x);
+std::optional<std::uint64_t> to_size(std::string_view text, std::uint64_t max) {
+  const auto value = take_decimal(text);
   if (!value) return std::nullopt;
   std::uint64_t unit = 0;
-  if (x == "B") unit = 1;
-  if (x == "KiB") unit = 1024;
-  if (x == "MiB") unit = 1024 * 1024;
-  if (x == "kB") unit = 1000;
-  if (x == "MB") unit = 1'000'000;
+  if (text == "B") unit = 1;
+  if (text == "KiB") unit = 1024;
+  if (text == "MiB") unit = 1024 * 1024;
+  if (text == "kB") unit = 1000;
+  if (text == "MB") unit = 1'000'000;
   if (unit == 0) return std::nullopt;
   const auto whole = static_cast<std::uint64_t>(*value / 1'000'000);
   const auto part = static_cast<std::uint64_t>(*value % 1'000'000);
@@ -79,11 +79,11 @@ std::size_t distance(std::string_view a, std::string_view b) {
   return row.back();
 }
 
-std::string quote(std::string_view x) {
+std::string quote(std::string_view word) {
   std::string text = "'";
-  for (const auto each : x.substr(0, 40)) // no control characters in the terminal
+  for (const auto each : word.substr(0, 40)) // no control characters in the terminal
     text += each >= ' ' && each < 0x7F ? each : '?';
-  return text + (x.size() > 40 ? "...'" : "'");
+  return text + (word.size() > 40 ? "...'" : "'");
 }
 
 } // namespace
@@ -214,13 +214,14 @@ std::string words::word(std::string_view example) {
 }
 
 std::uint64_t words::number(std::string_view example, std::uint64_t min, std::uint64_t max) {
-  std::uint64_t x = 0;
+  std::uint64_t parsed = 0;
   if (!failed() && !at_end()) {
     const auto text = items_[next_].text;
-    const auto [end, code] = std::from_chars(text.data(), text.data() + text.size(), x);
-    if (code == std::errc() && end == text.data() + text.size() && x >= min && x <= max) {
+    const auto [end, code] = std::from_chars(text.data(), text.data() + text.size(), parsed);
+    if (code == std::errc() && end == text.data() + text.size() && parsed >= min
+        && parsed <= max) {
       ++next_;
-      return x;
+      return parsed;
     }
   }
   fail_next(found() + ": write a whole number from " + std::to_string(min) + " to "
@@ -230,9 +231,9 @@ std::uint64_t words::number(std::string_view example, std::uint64_t min, std::ui
 
 duration words::time(std::string_view example) {
   if (!failed() && !at_end())
-    if (const auto x = to_duration(items_[next_].text)) {
+    if (const auto parsed = to_duration(items_[next_].text)) {
       ++next_;
-      return *x;
+      return *parsed;
     }
   fail_next(found() + ": write a time with its unit (us, ms, s, min, h; 24 h at most), such as "
             + std::string(example));
@@ -243,9 +244,9 @@ duration words::signed_time(std::string_view example) {
   if (!failed() && !at_end() && items_[next_].text.size() > 1) {
     const auto text = items_[next_].text;
     if (text[0] == '+' || text[0] == '-')
-      if (const auto x = to_duration(text.substr(1))) {
+      if (const auto parsed = to_duration(text.substr(1))) {
         ++next_;
-        return text[0] == '-' ? -*x : *x;
+        return text[0] == '-' ? -*parsed : *parsed;
       }
   }
   fail_next(found() + ": write a time with sign and unit, such as " + std::string(example));
@@ -270,10 +271,10 @@ void words::times(std::string_view example, duration& min, duration& max) {
 std::uint64_t words::parts_per_million(std::string_view example) {
   if (!failed() && !at_end()) {
     auto text = items_[next_].text;
-    const auto x = take_decimal(text);
-    if (x && text == "%" && *x <= 100'000'000) {
+    const auto parsed = take_decimal(text);
+    if (parsed && text == "%" && *parsed <= 100'000'000) {
       ++next_;
-      return static_cast<std::uint64_t>(*x / 100);
+      return static_cast<std::uint64_t>(*parsed / 100);
     }
   }
   fail_next(found() + ": write a share from 0% to 100%, such as " + std::string(example));
@@ -283,12 +284,12 @@ std::uint64_t words::parts_per_million(std::string_view example) {
 std::uint64_t words::rate(std::string_view example, std::uint64_t max) {
   if (!failed() && !at_end()) {
     const auto text = items_[next_].text;
-    std::uint64_t x = 0;
-    const auto [end, code] = std::from_chars(text.data(), text.data() + text.size(), x);
+    std::uint64_t parsed = 0;
+    const auto [end, code] = std::from_chars(text.data(), text.data() + text.size(), parsed);
     if (code == std::errc() && std::string_view(end, text.data() + text.size()) == "/s"
-        && x >= 1 && x <= max) {
+        && parsed >= 1 && parsed <= max) {
       ++next_;
-      return x;
+      return parsed;
     }
   }
   fail_next(found() + ": write how many a second, from 1/s to " + std::to_string(max)
@@ -298,9 +299,9 @@ std::uint64_t words::rate(std::string_view example, std::uint64_t max) {
 
 std::uint64_t words::size(std::string_view example, std::uint64_t max) {
   if (!failed() && !at_end())
-    if (const auto x = to_size(items_[next_].text, max)) {
+    if (const auto parsed = to_size(items_[next_].text, max)) {
       ++next_;
-      return *x;
+      return *parsed;
     }
   fail_next(found() + ": write a size with its unit (B, kB, KiB, MB, MiB; "
             + std::to_string(max) + "B at most), such as " + std::string(example));
@@ -310,20 +311,22 @@ std::uint64_t words::size(std::string_view example, std::uint64_t max) {
 std::uint64_t words::byte_rate(std::string_view example, std::uint64_t max) {
   if (!failed() && !at_end() && items_[next_].text.ends_with("/s")) {
     const auto text = items_[next_].text;
-    if (const auto x = to_size(text.substr(0, text.size() - 2), max); x && *x > 0) {
+    if (const auto parsed = to_size(text.substr(0, text.size() - 2), max);
+        parsed && *parsed > 0) {
       ++next_;
-      return *x;
+      return *parsed;
     }
   }
   fail_next(found() + ": write bytes a second, such as " + std::string(example));
   return 1;
 }
 
-std::optional<std::uint64_t> words::node_number(std::string_view x) {
+std::optional<std::uint64_t> words::node_number(std::string_view text) {
   std::uint64_t number = 0;
-  if (x.size() < 2 || x[0] != 'n') return std::nullopt;
-  const auto [end, code] = std::from_chars(x.data() + 1, x.data() + x.size(), number);
-  if (code != std::errc() || end != x.data() + x.size() || number == 0) return std::nullopt;
+  if (text.size() < 2 || text[0] != 'n') return std::nullopt;
+  const auto [end, code] = std::from_chars(text.data() + 1, text.data() + text.size(), number);
+  if (code != std::errc() || end != text.data() + text.size() || number == 0)
+    return std::nullopt;
   return number;
 }
 

@@ -68,7 +68,7 @@ private:
   };
   void split();
   bool set_item(std::string_view text, node_set& into);
-  std::optional<std::uint64_t> node_number(std::string_view x);
+  std::optional<std::uint64_t> node_number(std::string_view text);
   std::optional<std::size_t> party_named(std::string_view name) const;
   void fail(std::size_t column, std::string text);
   std::string found() const; ///< describes the next word in an error

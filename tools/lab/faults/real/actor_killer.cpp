@@ -56,12 +56,12 @@ result<void> actor_killer::pause(std::uint16_t node, const std::string& actor,
   return {};
 }
 
-bool actor_killer::runs_again(const killed& x) {
-  if (!client_.is_up(x.node)) return false;
-  const auto now = client_.ask(x.node, topic::actor, named(x.actor), for_look);
+bool actor_killer::runs_again(const killed& victim) {
+  if (!client_.is_up(victim.node)) return false;
+  const auto now = client_.ask(victim.node, topic::actor, named(victim.actor), for_look);
   if (!now) return false;
   const auto actor = from_map<actor_report>(*now);
-  return actor.alive && actor.restarts > x.starts_before;
+  return actor.alive && actor.restarts > victim.starts_before;
 }
 
 } // namespace tallymesh::faults

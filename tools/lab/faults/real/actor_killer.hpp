@@ -25,7 +25,7 @@ public:
   result<void> pause(std::uint16_t node, const std::string& actor,
                      std::chrono::milliseconds time);
   /// True if the actor was restarted and runs. False if the node does not answer.
-  bool runs_again(const killed& x);
+  bool runs_again(const killed& victim);
 
 private:
   actor_killer(configs::genesis mesh, const signing_key& key);

@@ -60,12 +60,12 @@ bytes data_frame(bytes_view body) { return whole_frame(frame_kind::data, body); 
 
 } // namespace
 
-std::uint32_t strategy_of(byzantine_habit x) {
+std::uint32_t strategy_of(byzantine_habit habit) {
   namespace habits = simulation::strategy;
   static constexpr std::uint32_t strategies[] = {
       habits::twins,     habits::rogue,   habits::lie,    habits::withhold, habits::equivocate,
       habits::fork_lane, habits::garbage, habits::replay, habits::hoard,    habits::mute};
-  return strategies[static_cast<std::size_t>(x)];
+  return strategies[static_cast<std::size_t>(habit)];
 }
 
 struct byzantine_nodes::state {
@@ -103,31 +103,32 @@ struct byzantine_nodes::state {
   void run();
   void apply_new_habits();
   void accept_from(const listener& at);
-  void prepare(connection& x);
-  bool carry(connection& x, const std::map<int, short>& ready);
+  void prepare(connection& link);
+  bool carry(connection& link, const std::map<int, short>& ready);
   bool pump_in(connection& connection, end& at);
   bool take(connection& connection, end& at, link_frame frame);
   bool say(end& to, bytes frame);
-  static void greet(end& x, const digest& chain);
-  static bool pump_out(end& x);
+  static void greet(end& side, const digest& chain);
+  static bool pump_out(end& side);
   void post(node_index from, node_index to, const simulation::packet_ptr& packet);
-  void drop(connection& x);
+  void drop(connection& link);
 };
 
 byzantine_nodes::byzantine_nodes(const signing_domain& domain, std::vector<member> mesh,
                                  const std::vector<std::uint16_t>& members, std::uint64_t seed)
     : state_(std::make_unique<state>()) {
-  auto& x = *state_;
-  x.domain = domain;
-  x.falsifier.emplace(seed);
-  x.mesh = std::move(mesh);
-  x.epochs.assign(x.mesh.size(), domain.epoch);
-  for (const auto& each : x.mesh)
-    x.vote_keys.push_back(each.vote.public_part());
-  x.enemy.emplace(x.around(),
-                  simulation::random_source(simulation::mix(seed ^ 0x747261697473)));
+  auto& shared = *state_;
+  shared.domain = domain;
+  shared.falsifier.emplace(seed);
+  shared.mesh = std::move(mesh);
+  shared.epochs.assign(shared.mesh.size(), domain.epoch);
+  for (const auto& each : shared.mesh)
+    shared.vote_keys.push_back(each.vote.public_part());
+  shared.enemy.emplace(shared.around(),
+                       simulation::random_source(simulation::mix(seed ^ 0x747261697473)));
   for (const auto each : members)
-    x.enemy->enlist(each, 0, ed25519_credentials(each, domain, x.mesh[each].vote, x.vote_keys));
+    shared.enemy->enlist(
+        each, 0, ed25519_credentials(each, domain, shared.mesh[each].vote, shared.vote_keys));
 }
 
 byzantine_nodes::~byzantine_nodes() {
@@ -265,32 +266,32 @@ void byzantine_nodes::state::accept_from(const listener& at) {
 }
 
 /// Each node sees the key of the node that it wants to talk to.
-void byzantine_nodes::state::prepare(connection& x) {
+void byzantine_nodes::state::prepare(connection& link) {
   const auto only = [](const public_key& expected) {
     return [expected](const public_key& shown) { return shown == expected; };
   };
-  x.near.tls = std::make_unique<tls_session>(identities[x.to], tls_role::accepting,
-                                             only(mesh[x.from].link.public_part()));
-  x.far.tls = std::make_unique<tls_session>(identities[x.from], tls_role::dialing,
-                                            only(mesh[x.to].link.public_part()));
-  if (!x.far.tls->start()) x.broken = true;
-  x.far.tls->drain(x.far.out);
+  link.near.tls = std::make_unique<tls_session>(identities[link.to], tls_role::accepting,
+                                                only(mesh[link.from].link.public_part()));
+  link.far.tls = std::make_unique<tls_session>(identities[link.from], tls_role::dialing,
+                                               only(mesh[link.to].link.public_part()));
+  if (!link.far.tls->start()) link.broken = true;
+  link.far.tls->drain(link.far.out);
 }
 
 /// False if the connection must be closed.
-bool byzantine_nodes::state::carry(connection& x, const std::map<int, short>& ready) {
+bool byzantine_nodes::state::carry(connection& link, const std::map<int, short>& ready) {
   const auto at = [&](int number) {
     const auto found = ready.find(number);
     return found == ready.end() ? short{0} : found->second;
   };
-  if (x.connecting) {
-    if (at(x.far.number) & (POLLERR | POLLHUP)) return false;
-    if (at(x.far.number) & POLLOUT) x.connecting = false;
+  if (link.connecting) {
+    if (at(link.far.number) & (POLLERR | POLLHUP)) return false;
+    if (at(link.far.number) & POLLOUT) link.connecting = false;
   }
   constexpr short some = POLLIN | POLLHUP | POLLERR;
-  for (auto* each : {&x.near, &x.far})
-    if ((at(each->number) & some) && !pump_in(x, *each)) return false;
-  return pump_out(x.near) && (x.connecting || pump_out(x.far));
+  for (auto* each : {&link.near, &link.far})
+    if ((at(each->number) & some) && !pump_in(link, *each)) return false;
+  return pump_out(link.near) && (link.connecting || pump_out(link.far));
 }
 
 bool byzantine_nodes::state::pump_in(connection& connection, end& at) {
@@ -312,12 +313,12 @@ bool byzantine_nodes::state::pump_in(connection& connection, end& at) {
   return decrypted.has_value();
 }
 
-void byzantine_nodes::state::greet(end& x, const digest& chain) {
-  x.greeted = true;
-  static_cast<void>(x.tls->send(hello_frame({chain})).has_value());
-  for (const auto& each : x.held)
-    static_cast<void>(x.tls->send(each).has_value());
-  x.held.clear();
+void byzantine_nodes::state::greet(end& side, const digest& chain) {
+  side.greeted = true;
+  static_cast<void>(side.tls->send(hello_frame({chain})).has_value());
+  for (const auto& each : side.held)
+    static_cast<void>(side.tls->send(each).has_value());
+  side.held.clear();
 }
 
 /// Handles a frame that has arrived at the end `at`. A message of a Byzantine node goes to the
@@ -371,20 +372,20 @@ void byzantine_nodes::state::post(node_index from, node_index to,
   }
 }
 
-bool byzantine_nodes::state::pump_out(end& x) {
-  while (x.sent < x.out.size()) {
-    const auto count =
-        ::send(x.number, x.out.data() + x.sent, x.out.size() - x.sent, MSG_NOSIGNAL);
+bool byzantine_nodes::state::pump_out(end& side) {
+  while (side.sent < side.out.size()) {
+    const auto count = ::send(side.number, side.out.data() + side.sent,
+                              side.out.size() - side.sent, MSG_NOSIGNAL);
     if (count < 0) return errno == EAGAIN || errno == EINTR;
-    x.sent += static_cast<std::size_t>(count);
+    side.sent += static_cast<std::size_t>(count);
   }
-  x.out.clear();
-  x.sent = 0;
+  side.out.clear();
+  side.sent = 0;
   return true;
 }
 
-void byzantine_nodes::state::drop(connection& x) {
-  for (auto* each : {&x.near, &x.far})
+void byzantine_nodes::state::drop(connection& link) {
+  for (auto* each : {&link.near, &link.far})
     if (each->number >= 0) ::close(std::exchange(each->number, -1));
 }
 

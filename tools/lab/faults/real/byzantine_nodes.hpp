@@ -45,6 +45,6 @@ private:
 };
 
 /// The bit of simulation::strategy for this habit.
-std::uint32_t strategy_of(byzantine_habit x);
+std::uint32_t strategy_of(byzantine_habit habit);
 
 } // namespace tallymesh::faults

@@ -97,9 +97,9 @@ struct lines::state {
   void accept_from(const line_port& at);
   bool pump_in(flow& flow);
   void hold(flow& flow, std::string content);
-  bool pump_out(flow& x);
+  bool pump_out(flow& flow);
   bool carry(relay& relay, short near_events, short far_events);
-  void close_connection(relay& x);
+  void close_connection(relay& relay);
 };
 
 lines::lines() : state_(std::make_unique<state>()) {}
@@ -157,8 +157,8 @@ void lines::cut(std::uint16_t from, std::uint16_t to) {
 void lines::mend(std::uint16_t from, std::uint16_t to) {
   {
     const std::scoped_lock lock(state_->guard);
-    auto& x = state_->ways[{from, to}];
-    if (x.cuts > 0) --x.cuts;
+    auto& direction = state_->ways[{from, to}];
+    if (direction.cuts > 0) --direction.cuts;
   }
   state_->wake.notify();
 }
@@ -182,10 +182,10 @@ void lines::state::run() {
     duration wait = std::chrono::milliseconds(500);
     for (auto& pipe : connections) {
       short near = 0, far = pipe.connecting ? POLLOUT : 0;
-      const auto watch = [&](flow& x, short& in, short& out) {
-        if (!x.ended && x.bytes < x.limit_bytes) in |= POLLIN;
-        if (x.held.empty() || pipe.connecting || look(x.which).cuts > 0) return;
-        const auto left = x.timing.next_arrival() - now;
+      const auto watch = [&](flow& direction, short& in, short& out) {
+        if (!direction.ended && direction.bytes < direction.limit_bytes) in |= POLLIN;
+        if (direction.held.empty() || pipe.connecting || look(direction.which).cuts > 0) return;
+        const auto left = direction.timing.next_arrival() - now;
         if (left <= left.zero())
           out |= POLLOUT;
         else
@@ -283,24 +283,24 @@ void lines::state::hold(flow& flow, std::string content) {
   flow.held.push_back({std::move(content)});
 }
 
-bool lines::state::pump_out(flow& x) {
-  while (!x.held.empty()) {
-    auto& next = x.held.front();
-    if (x.timing.next_arrival() > line_time() || look(x.which).cuts > 0) return true;
-    const auto count = ::send(x.to, next.content.data() + next.sent,
+bool lines::state::pump_out(flow& flow) {
+  while (!flow.held.empty()) {
+    auto& next = flow.held.front();
+    if (flow.timing.next_arrival() > line_time() || look(flow.which).cuts > 0) return true;
+    const auto count = ::send(flow.to, next.content.data() + next.sent,
                               next.content.size() - next.sent, MSG_NOSIGNAL);
     if (count < 0) return errno == EAGAIN || errno == EINTR;
     next.sent += static_cast<std::size_t>(count);
-    x.bytes -= static_cast<std::size_t>(count);
+    flow.bytes -= static_cast<std::size_t>(count);
     if (next.sent < next.content.size()) return true;
-    x.held.pop_front();
-    x.timing.pop();
+    flow.held.pop_front();
+    flow.timing.pop();
   }
   return true;
 }
 
-void lines::state::close_connection(relay& x) {
-  for (auto* each : {&x.near, &x.far})
+void lines::state::close_connection(relay& relay) {
+  for (auto* each : {&relay.near, &relay.far})
     if (*each >= 0) ::close(std::exchange(*each, -1));
 }
 

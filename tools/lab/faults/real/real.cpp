@@ -99,23 +99,23 @@ private:
   bool stopped() const { return options_.stop && options_.stop(); }
 
   result<void> start_all();
-  void carry_out(const timed_act& x);
+  void carry_out(const timed_act& scheduled);
   void apply(const act& action);
   std::filesystem::path copy_of(std::uint16_t node, duration when) const;
-  void copy_disks(const act& x);
-  void restore(const act& x, const node_numbers& targets);
+  void copy_disks(const act& action);
+  void restore(const act& action, const node_numbers& targets);
   void wipe(const act& action, const node_numbers& targets);
   void order_checkpoint(std::uint16_t node);
   std::string why_not_joined(std::uint16_t node);
-  void break_lines(const act& x);
-  void set_lines(const act& x);
+  void break_lines(const act& action);
+  void set_lines(const act& action);
   void kill(const node_numbers& targets, const std::optional<duration>& lasting);
   void kill_actor(std::uint16_t node, const std::string& actor);
   void pause_actor(std::uint16_t node, const act& pause);
-  void check_actor(const actor_killer::killed& x, pid_t process, clock::time_point since);
-  void break_disk(const act& x, const node_numbers& targets);
-  void crash_at(const act& x, const node_numbers& targets);
-  void flood(const act& x, std::uint16_t node);
+  void check_actor(const actor_killer::killed& victim, pid_t process, clock::time_point since);
+  void break_disk(const act& action, const node_numbers& targets);
+  void crash_at(const act& action, const node_numbers& targets);
+  void flood(const act& action, std::uint16_t node);
   void start(std::uint16_t node);
   void vote_on_decision();
   void finish_decision();
@@ -374,10 +374,10 @@ void real_run::log_progress() {
                   + std::to_string(history.entries().size()) + " acknowledged");
 }
 
-void real_run::carry_out(const timed_act& x) {
+void real_run::carry_out(const timed_act& scheduled) {
   if (healed_) return;
-  tell("line " + std::to_string(x.origin->line) + ": " + x.origin->text);
-  apply(*x.does);
+  tell("line " + std::to_string(scheduled.origin->line) + ": " + scheduled.origin->text);
+  apply(*scheduled.does);
 }
 
 void real_run::apply(const act& action) {
@@ -538,19 +538,20 @@ std::filesystem::path real_run::copy_of(std::uint16_t node, duration when) const
          / (mesh_->name_of(node) + "-at-" + std::to_string(when.count()) + "us");
 }
 
-void real_run::copy_disks(const act& x) {
-  for (const auto each : resolve(x.sets.front()))
-    if (auto done = mesh_->copy_disk(each, copy_of(each, x.time_span)); !done)
+void real_run::copy_disks(const act& action) {
+  for (const auto each : resolve(action.sets.front()))
+    if (auto done = mesh_->copy_disk(each, copy_of(each, action.time_span)); !done)
       report(std::nullopt, done.error().context);
 }
 
-void real_run::restore(const act& x, const node_numbers& targets) {
+void real_run::restore(const act& action, const node_numbers& targets) {
   for (const auto each : targets) {
-    if (auto done = mesh_->restore(each, copy_of(each, x.time_span), x.with_votes); !done)
+    if (auto done = mesh_->restore(each, copy_of(each, action.time_span), action.with_votes);
+        !done)
       report(std::nullopt, done.error().context);
     down_.insert(each);
   }
-  later(x.lasting.value_or(duration(restarted_after)), [this, targets] {
+  later(action.lasting.value_or(duration(restarted_after)), [this, targets] {
     for (const auto each : targets)
       start(each);
   });
@@ -586,25 +587,25 @@ std::string real_run::why_not_joined(std::uint16_t node) {
   return history ? "" : name + " lacks history: " + history.error().context;
 }
 
-void real_run::break_lines(const act& x) {
+void real_run::break_lines(const act& action) {
   std::vector<node_numbers> sides;
-  for (const auto& each : x.sets)
+  for (const auto& each : action.sets)
     sides.push_back(resolve(each));
-  const auto broken = interrupted_lines(x, std::move(sides), mesh_->size());
+  const auto broken = interrupted_lines(action, std::move(sides), mesh_->size());
   for (const auto& [from, to] : broken)
     mesh_->network().cut(from, to);
-  later(x.lasting, [this, broken] {
+  later(action.lasting, [this, broken] {
     for (const auto& [from, to] : broken)
       mesh_->network().mend(from, to);
   });
 }
 
-void real_run::set_lines(const act& x) {
-  const auto some = resolve(x.sets[0]), others = resolve(x.sets[1]);
-  const auto before = faults::set_lines(lines_, some, others, x.quality);
+void real_run::set_lines(const act& action) {
+  const auto some = resolve(action.sets[0]), others = resolve(action.sets[1]);
+  const auto before = faults::set_lines(lines_, some, others, action.quality);
   for (const auto& [each, was] : before)
-    mesh_->network().set(each.first, each.second, x.quality);
-  later(x.lasting, [this, before] {
+    mesh_->network().set(each.first, each.second, action.quality);
+  later(action.lasting, [this, before] {
     constexpr line_quality good{duration(0), duration(0), 0, 0, 0};
     restore_lines(lines_, before);
     for (const auto& [each, was] : before)
@@ -656,32 +657,32 @@ void real_run::kill_actor(std::uint16_t node, const std::string& actor) {
 }
 
 /// Repeats itself until the actor runs again or its node has ended.
-void real_run::check_actor(const actor_killer::killed& x, pid_t process,
+void real_run::check_actor(const actor_killer::killed& victim, pid_t process,
                            clock::time_point since) {
-  const bool gone = !mesh_->running(x.node) || mesh_->process_of(x.node) != process;
-  if (gone || actor_killer_->runs_again(x)) {
+  const bool gone = !mesh_->running(victim.node) || mesh_->process_of(victim.node) != process;
+  if (gone || actor_killer_->runs_again(victim)) {
     --actors_down_;
-    if (!gone) tell(mesh_->name_of(x.node) + "'s " + x.actor + " runs again");
+    if (!gone) tell(mesh_->name_of(victim.node) + "'s " + victim.actor + " runs again");
     return;
   }
   if (clock::now() - since > pace_.stretched(clock::duration(actor_runs_within))
-      && !mesh_->stopped(x.node))
-    return report(std::nullopt, mesh_->name_of(x.node) + "'s " + x.actor
+      && !mesh_->stopped(victim.node))
+    return report(std::nullopt, mesh_->name_of(victim.node) + "'s " + victim.actor
                                     + " was killed and does not run again");
   at(clock::now() + look_at_actor_every,
-     [this, x, process, since] { check_actor(x, process, since); });
+     [this, victim, process, since] { check_actor(victim, process, since); });
 }
 
-void real_run::break_disk(const act& x, const node_numbers& targets) {
+void real_run::break_disk(const act& action, const node_numbers& targets) {
   static constexpr disk_state states[] = {disk_state::full, disk_state::eio, disk_state::torn,
                                           disk_state::slow};
   for (const auto each : targets) {
     auto& control = mesh_->control(each);
     control.slow_ms = slow_ms;
-    control.disk = static_cast<std::uint32_t>(states[static_cast<std::size_t>(x.disk)]);
-    if (x.disk != disk_fault::slow) may_die_.insert(each);
+    control.disk = static_cast<std::uint32_t>(states[static_cast<std::size_t>(action.disk)]);
+    if (action.disk != disk_fault::slow) may_die_.insert(each);
   }
-  later(x.lasting, [this, targets] {
+  later(action.lasting, [this, targets] {
     for (const auto each : targets) {
       mesh_->control(each).disk = static_cast<std::uint32_t>(disk_state::well);
       start(each); // if it ended because of its disk
@@ -689,32 +690,33 @@ void real_run::break_disk(const act& x, const node_numbers& targets) {
   });
 }
 
-void real_run::flood(const act& x, std::uint16_t node) {
-  switch (x.flood) {
+void real_run::flood(const act& action, std::uint16_t node) {
+  switch (action.flood) {
   case flood_of::operations:
-    return malicious_clients_->flood_operations(node, x.rate_per_s, *x.lasting);
+    return malicious_clients_->flood_operations(node, action.rate_per_s, *action.lasting);
   case flood_of::garbage:
-    return malicious_clients_->flood_garbage(mesh_->link_port(node), x.rate_per_s, *x.lasting);
+    return malicious_clients_->flood_garbage(mesh_->link_port(node), action.rate_per_s,
+                                             *action.lasting);
   case flood_of::strangers:
-    return malicious_clients_->flood_strangers(node, mesh_->link_port(node), x.rate_per_s,
-                                               *x.lasting);
+    return malicious_clients_->flood_strangers(node, mesh_->link_port(node), action.rate_per_s,
+                                               *action.lasting);
   case flood_of::slow_readers:
-    return malicious_clients_->flood_slow_readers(node, x.rate_per_s, *x.lasting);
+    return malicious_clients_->flood_slow_readers(node, action.rate_per_s, *action.lasting);
   }
 }
 
-void real_run::crash_at(const act& x, const node_numbers& targets) {
+void real_run::crash_at(const act& action, const node_numbers& targets) {
   for (const auto target : targets) {
     auto& control = mesh_->control(target);
-    auto& counter = x.moment == crash_moment::before_persist  ? control.before_sync
-                    : x.moment == crash_moment::after_persist ? control.after_sync
-                    : x.moment == crash_moment::before_send   ? control.before_send
-                                                              : control.after_send;
-    counter = static_cast<std::int32_t>(x.count);
+    auto& counter = action.moment == crash_moment::before_persist  ? control.before_sync
+                    : action.moment == crash_moment::after_persist ? control.after_sync
+                    : action.moment == crash_moment::before_send   ? control.before_send
+                                                                   : control.after_send;
+    counter = static_cast<std::int32_t>(action.count);
     may_die_.insert(target);
     armed_.insert(target);
   }
-  later(x.lasting, [this, targets] {
+  later(action.lasting, [this, targets] {
     for (const auto each : targets)
       start(each);
   });
@@ -1024,10 +1026,10 @@ std::vector<std::string> simulation_only(const script& script) {
     found.push_back(script.file + ':' + std::to_string(line) + ':' + std::to_string(column)
                     + ": " + why);
   };
-  const auto refuse_word = [&](const statement& x, std::string_view word,
+  const auto refuse_word = [&](const statement& statement, std::string_view word,
                                const std::string& why) {
-    const auto at = x.text.find(word);
-    refuse(x.line, x.column + (at == std::string::npos ? 0 : at), why);
+    const auto at = statement.text.find(word);
+    refuse(statement.line, statement.column + (at == std::string::npos ? 0 : at), why);
   };
   if (script.nodes > 1 && script.nodes < 4)
     refuse(script.nodes_line, script.nodes_column,

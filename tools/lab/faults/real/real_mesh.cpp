@@ -149,12 +149,12 @@ real_mesh::~real_mesh() {
       each.process->wait_for_end(std::chrono::seconds(10));
     }
   for (std::uint16_t i = 0; i < size(); ++i) {
-    auto& x = nodes_[i];
-    if (x.process) {
-      x.process->send(SIGKILL);
-      x.process->wait_for_end(std::chrono::seconds(10));
+    auto& member = nodes_[i];
+    if (member.process) {
+      member.process->send(SIGKILL);
+      member.process->wait_for_end(std::chrono::seconds(10));
     }
-    if (x.control) ::munmap(x.control, sizeof(preload_control));
+    if (member.control) ::munmap(member.control, sizeof(preload_control));
   }
 }
 
@@ -286,16 +286,16 @@ result<std::uint16_t> real_mesh::join(std::uint16_t from, std::uint16_t to,
 }
 
 result<void> real_mesh::read_addresses(std::uint16_t node) {
-  auto& x = nodes_[node];
-  x.link_port = link_port_in(genesis_, name_of(node));
+  auto& member = nodes_[node];
+  member.link_port = link_port_in(genesis_, name_of(node));
   const auto config = read_text(directory_of(node) / "node.toml");
   if (!config) return config.error();
-  x.gateway.host = "127.0.0.1";
-  x.gateway.port = port_of(quoted_after(*config, "listen"));
-  if (x.link_port == 0 || x.gateway.port == 0)
+  member.gateway.host = "127.0.0.1";
+  member.gateway.port = port_of(quoted_after(*config, "listen"));
+  if (member.link_port == 0 || member.gateway.port == 0)
     return make_error(errc::unavailable,
                       "tally init made something unexpected in " + directory_of(node).string());
-  TALLYMESH_TRY(x.gateway.token, read_token(directory_of(node), "admin"));
+  TALLYMESH_TRY(member.gateway.token, read_token(directory_of(node), "admin"));
   return {};
 }
 
@@ -414,24 +414,24 @@ std::vector<std::string> real_mesh::environment_of(std::uint16_t node,
 }
 
 result<void> real_mesh::start(std::uint16_t node) {
-  auto& x = nodes_[node];
+  auto& member = nodes_[node];
   if (running(node)) return {};
 
   auto started =
       tally::node_process::start(directory_of(node), environment_of(node, program_directory()));
   if (!started) return started.error();
-  x.process.emplace(std::move(*started));
-  x.stopped = false;
+  member.process.emplace(std::move(*started));
+  member.stopped = false;
   return {};
 }
 
 bool real_mesh::running(std::uint16_t node) {
-  auto& x = nodes_[node];
-  if (!x.process) return false;
+  auto& member = nodes_[node];
+  if (!member.process) return false;
   peak_memory(node);
-  if (!x.process->wait_for_end(std::chrono::milliseconds(0))) return true;
-  x.process.reset();
-  x.stopped = false;
+  if (!member.process->wait_for_end(std::chrono::milliseconds(0))) return true;
+  member.process.reset();
+  member.stopped = false;
   return false;
 }
 
@@ -448,12 +448,12 @@ void real_mesh::kill(std::uint16_t node) {
 }
 
 void real_mesh::end(std::uint16_t node) {
-  auto& x = nodes_[node];
-  if (!x.process) return;
-  x.process->send(SIGKILL);
-  x.process->wait_for_end(std::chrono::seconds(30));
-  x.process.reset();
-  x.stopped = false;
+  auto& member = nodes_[node];
+  if (!member.process) return;
+  member.process->send(SIGKILL);
+  member.process->wait_for_end(std::chrono::seconds(30));
+  member.process.reset();
+  member.stopped = false;
 }
 
 void real_mesh::stop(std::uint16_t node) {
@@ -495,11 +495,11 @@ result<void> real_mesh::restore(std::uint16_t node, const fs::path& from, bool w
 }
 
 std::uint64_t real_mesh::peak_memory(std::uint16_t node) {
-  auto& x = nodes_[node];
-  if (x.process)
-    if (const auto used = tally::usage_of(x.process->pid()))
-      x.peak_memory = std::max(x.peak_memory, used->peak_memory_bytes);
-  return x.peak_memory;
+  auto& member = nodes_[node];
+  if (member.process)
+    if (const auto used = tally::usage_of(member.process->pid()))
+      member.peak_memory = std::max(member.peak_memory, used->peak_memory_bytes);
+  return member.peak_memory;
 }
 
 } // namespace tallymesh::faults

@@ -86,8 +86,8 @@ result<void> waker::open() {
 }
 
 void waker::notify() {
-  const char x = 0;
-  if (::write(ends_[1], &x, 1) < 0) return; // the pipe is full, so the thread wakes anyway
+  const char byte = 0;
+  if (::write(ends_[1], &byte, 1) < 0) return; // the pipe is full, so the thread wakes anyway
 }
 
 void waker::drain() {
