@@ -12,6 +12,12 @@ static constexpr int max_rounds_before_rewrite = 3;
 /// at least `cheap_pass_ms`. So a small mesh confirms quickly.
 static constexpr std::int64_t pause_factor = 20, cheap_pass_ms = 1000;
 
+/// `files` must not be empty.
+static store first_to_rewrite(const std::set<store>& files) {
+  if (files.contains(store::votes)) return store::votes;
+  return files.contains(store::ledger) ? store::ledger : store::batches;
+}
+
 std::vector<effect> machine::handle(const event& happened) {
   std::visit([this](const auto& each) { on(each); }, happened);
   return std::exchange(out_, {});
@@ -102,7 +108,8 @@ void machine::rewrite(const stores_read& stores) {
   if (rewriting_) return;
   // First, because any other rewrite would discard the copy of an interrupted conversion.
   if (!stores.unconverted.empty() && has_come(convert_at_ms_)) {
-    out_.emplace_back(rewriting_.emplace(rewrite_store{*stores.unconverted.begin(), true}));
+    out_.emplace_back(
+        rewriting_.emplace(rewrite_store{first_to_rewrite(stores.unconverted), true}));
     return;
   }
   const auto cleared_before = cleared_through_;
@@ -117,7 +124,7 @@ void machine::rewrite(const stores_read& stores) {
   if (!pass_ && may_begin_pass(stores))
     pass_ = pass{archived_through_, now_ms_, stores.with_erased};
   if (pass_ && has_come(rewrite_at_ms_))
-    out_.emplace_back(rewriting_.emplace(rewrite_store{*pass_->left.begin()}));
+    out_.emplace_back(rewriting_.emplace(rewrite_store{first_to_rewrite(pass_->left)}));
 }
 
 bool machine::may_begin_pass(const stores_read& stores) {

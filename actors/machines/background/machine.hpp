@@ -24,7 +24,6 @@
 
 namespace tallymesh::background {
 
-/// In the order in which they are rewritten.
 enum class store : std::uint8_t { votes, ledger, batches };
 
 // --- Events

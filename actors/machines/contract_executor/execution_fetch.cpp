@@ -24,6 +24,11 @@ std::size_t execution_fetch::claimants_of(const digest& claimed) const {
                     [&](const auto& each) { return each.second.execution_digest == claimed; }));
 }
 
+int execution_fetch::suspicion_of(trust known) {
+  if (known == trust::fine) return 0;
+  return known == trust::silent ? 1 : 2;
+}
+
 execution_fetch::trust execution_fetch::trust_in(node_index node) const {
   const auto at = distrusted_.find(node);
   return at == distrusted_.end() ? trust::fine : at->second;
@@ -42,7 +47,7 @@ std::vector<question> execution_fetch::next_source(bool hopes) {
   asked_in_vain_ = 0;
   if (!agreed_) return {};
   const auto rank = [&](node_index node) {
-    return std::pair(trust_in(node), claims_.at(node).erased);
+    return std::pair(suspicion_of(trust_in(node)), claims_.at(node).erased);
   };
   for (const auto& [node, claimed] : claims_)
     if (claimed.execution_digest == *agreed_ && !useless_.contains(node)
@@ -65,7 +70,7 @@ std::vector<question> execution_fetch::next_source(bool hopes) {
 
 std::vector<question> execution_fetch::give_up(trust because) {
   auto& known = distrusted_[*source_];
-  known = std::max(known, because);
+  if (suspicion_of(because) > suspicion_of(known)) known = because;
   useless_.insert(*source_);
   return next_source(false);
 }

@@ -58,8 +58,9 @@ private:
     digest execution_digest;
     std::uint32_t erased = 0;
   };
-  /// Nodes with a lower value are asked first.
   enum class trust : std::uint8_t { fine, silent, liar };
+  /// Nodes with a lower value are asked first.
+  static int suspicion_of(trust known);
   std::vector<question> next_part();
   /// `hopes`: answers of more peers may still arrive, so it need not settle for an unreliable
   /// one.

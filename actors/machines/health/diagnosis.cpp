@@ -41,6 +41,12 @@ std::string listed(const std::vector<std::pair<std::string, std::string>>& nodes
   return names;
 }
 
+/// Findings with a lower rank are listed first.
+int rank_of(weight severity) {
+  if (severity == weight::stops) return 0;
+  return severity == weight::harms ? 1 : 2;
+}
+
 /// Causes with the same advice share a finding.
 std::string_view code_of(const introspection::copy_report& copy) {
   const auto& cause = copy.cause;
@@ -73,8 +79,9 @@ public:
     look_at_tables();
     look_at_heights();
     judge();
-    std::stable_sort(out_.findings.begin(), out_.findings.end(),
-                     [](const auto& a, const auto& b) { return a.severity < b.severity; });
+    std::stable_sort(
+        out_.findings.begin(), out_.findings.end(),
+        [](const auto& a, const auto& b) { return rank_of(a.severity) < rank_of(b.severity); });
     return std::move(out_);
   }
 
@@ -151,7 +158,8 @@ private:
     look_at(facts);
     std::erase_if(lost_, [&](const auto& each) { return each.first == facts.name; });
     for (auto& each : out_.findings)
-      if (each.node == facts.name) each.severity = std::max(each.severity, weight::harms);
+      if (each.node == facts.name && each.severity == weight::stops)
+        each.severity = weight::harms;
   }
 
   void look_at_expiries(const node_facts& facts) {

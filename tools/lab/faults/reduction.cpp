@@ -6,9 +6,7 @@ namespace tallymesh::faults {
 
 namespace {
 
-using kind = statement::kind;
-
-bool can_go(const statement& statement) { return statement.type <= kind::every; }
+bool can_go(const statement& statement) { return !statement.is_assertion(); }
 
 /// Removes `count` removable statements, starting with number `first`.
 script without(const script& original, std::size_t first, std::size_t count) {

@@ -258,7 +258,9 @@ void parser::read_checks(words& words, statement& into) {
                                  "exactly_once", "balances_zero", "bounded_memory", "converged",
                                  "all_acked_final", "quiet"})));
     if (words.failed()) return;
-    const auto timed = into.checks.back() >= check::converged;
+    const auto added = into.checks.back();
+    const bool timed =
+        added == check::converged || added == check::all_acked_final || added == check::quiet;
     if (into.type == kind::always && timed)
       return words.fail_here(std::string(to_string(into.checks.back()))
                              + " cannot hold always: write 'within 60s after heal "

@@ -136,12 +136,11 @@ std::string script::text() const {
     out += "contract \"" + each + "\"\n";
   for (const auto& each : declarations)
     out += each + '\n';
-  using kind = statement::kind;
   for (const auto& each : statements)
-    if (each.type <= kind::every) out += each.text + '\n';
+    if (!each.is_assertion()) out += each.text + '\n';
   out += "at " + duration_text(heal) + " heal\n";
   for (const auto& each : statements)
-    if (each.type > kind::every) out += each.text + '\n';
+    if (each.is_assertion()) out += each.text + '\n';
   return out;
 }
 

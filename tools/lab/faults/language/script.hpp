@@ -195,6 +195,11 @@ struct statement {
   act does;                            ///< `link`, `at`, `every`
   load puts;
   std::vector<check> checks;
+
+  /// True if it says what must hold, false if it says what happens.
+  bool is_assertion() const {
+    return type == kind::always || type == kind::within || type == kind::after_idle;
+  }
 };
 
 struct script {

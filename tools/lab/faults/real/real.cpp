@@ -246,7 +246,9 @@ result<real_outcome> real_run::run() {
   if (outcome_.passed() && script_.expects(check::balances_zero)) check_balances();
   if (script_.expects(check::bounded_memory)) check_memory();
   if (admitted_ > script_.founders() && std::ranges::any_of(acts_, [](const auto& each) {
-        return each.does->kind <= verb::line;
+        const auto kind = each.does->kind;
+        return kind == verb::partition || kind == verb::one_way || kind == verb::cut
+               || kind == verb::line;
       }))
     not_applied_.insert("lines to added nodes are not disturbed");
 
