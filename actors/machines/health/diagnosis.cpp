@@ -305,7 +305,10 @@ private:
     std::size_t lost = 0, asked = 0;
     for (const auto& each : nodes_)
       for (const auto& link : each.links.peers)
-        if (link.peer == facts.name) ++asked, lost += !link.up;
+        if (link.peer == facts.name) {
+          ++asked;
+          if (!link.up) ++lost;
+        }
     const auto seen = asked == 0 ? std::string()
                                  : "; " + std::to_string(lost) + " of " + std::to_string(asked)
                                        + " nodes have no link to it";

@@ -9,7 +9,7 @@ namespace tallymesh::mempool {
 
 /// The weight of an operation (S32.1), not counting an origin signature.
 static std::size_t own_weight_of(const operation& op) {
-  return weight_of(rows_in(op), op.author_signature.has_value());
+  return weight_of(rows_in(op), op.author_signature ? 1 : 0);
 }
 
 void admitted::refuse(admission why) {

@@ -374,7 +374,7 @@ void scheduler::close_record(node_state& node) {
   usage.metered_accounts = 0;
   for (auto& [name, account] : node.accounts) {
     usage.accounts.push_back(account);
-    usage.metered_accounts += account.used_bytes > 0;
+    if (account.used_bytes > 0) ++usage.metered_accounts;
     account.gas = account.bytes = 0;
   }
   std::erase_if(node.accounts, [](const auto& each) {

@@ -171,7 +171,8 @@ void try_steps(findings& into, const candidate& proposed,
     const auto steps = static_cast<double>(sure(ledger.records(plan.before->full_name), env))
                        / static_cast<double>(step_rows);
     all_s += steps * (agreement_s + work_factor * work.count())
-             * (plan.has_work(building) + finishing_factor * plan.has_work(finishing));
+             * ((plan.has_work(building) ? 1 : 0)
+                + (plan.has_work(finishing) ? finishing_factor : 0));
   }
   into.seconds = static_cast<std::uint64_t>(all_s) + 1;
   into.note("it will be activated in steps, which take about " + std::to_string(*into.seconds)

@@ -207,10 +207,11 @@ private:
     TALLYMESH_TRY(const auto rows, context_.ledger->erasures.rows_to_erase());
     const bool erases = rewrite_ && !converts_;
     const bool is_replaced = progress_.now == stage::freeing;
-    const auto files = context_.ledger->holds_erased() + context_.batches->holds_erased();
+    const int files =
+        (context_.ledger->holds_erased() ? 1 : 0) + (context_.batches->holds_erased() ? 1 : 0);
     context_.reports.erasures.set(
         {.rows = static_cast<std::int64_t>(rows),
-         .files = std::max<std::int64_t>(files, erases),
+         .files = std::max<std::int64_t>(files, erases ? 1 : 0),
          .is_rewriting = erases,
          .awaits_backup = erases && progress_.now == stage::awaits_backup,
          .awaits_archive = machine_.awaits_archive(),

@@ -139,7 +139,7 @@ result<settlement_copy> read_settlement(const node_gateway& gateway) {
   if (!is_valid)
     return make_error(errc::malformed, "a row of settlement.accounts has no balance");
   TALLYMESH_CHECK(over.each_row("settlement.entries", {}, [&](const client::row& row) {
-    copy.transfers += row.text("kind") == "transfer";
+    if (row.text("kind") == "transfer") ++copy.transfers;
     return true;
   }));
   return copy;
