@@ -5,7 +5,6 @@
 
 namespace tallymesh::tally::sync {
 
-/// The counter grows within a connection. So where it does not, a transaction has ended.
 void transaction_namer::name(entry& change) {
   if (!change.is_captured) return;
   if (!change.change_counter) return end_group();
@@ -38,9 +37,14 @@ std::vector<unit> transactions_of(std::span<entry> entries, std::uint64_t bounda
   return units;
 }
 
-/// A transaction can change a row only after the one before it has committed. So all entries of
-/// that one have lower numbers than its last entry. An entry that an application has written
-/// comes after the captured changes around it, which can be of its own transaction.
+/// The outbox does not record commits, and the entries of concurrent transactions are
+/// interleaved. But a transaction can change a row only after the previous writer of that row
+/// has committed, and so after that one's last entry. So we sort by the last entry. The first
+/// would not do: if A writes entry 1, B writes entry 2 and commits, and A then changes B's row
+/// in entry 3, A must follow B.
+///
+/// An entry that an application has written comes after the captured changes around it, which
+/// can be of its own transaction.
 void sort_by_commit(std::vector<unit>& units) {
   std::ranges::sort(units, {}, [](const unit& entries) { return entries.front()->number; });
   std::vector<std::pair<std::tuple<std::uint64_t, bool, std::uint64_t>, unit>> ranked;
@@ -62,7 +66,9 @@ namespace {
 
 constexpr std::size_t max_merged_entries = 500, max_merged_bytes = 96 * 1024;
 
-/// Which units must have their outcome before which others are sent.
+/// Which units must have their outcome before which others are sent. Connected units form a
+/// component, in a disjoint-set forest. A component is *hot* if its longest sequence of
+/// dependent units would take `min_merged_rounds` or more.
 class dependencies {
 public:
   explicit dependencies(const std::vector<unit>& units) : units_(units), nodes_(units.size()) {
@@ -104,13 +110,16 @@ private:
           if (!is_same_load(*units_[provider].front(), *change)) follow(place, provider);
       for (const auto& link : change->provides)
         providers_[link].push_back(place);
-      // Their order can matter although they share no row, so they are merged in one operation.
+      // Two units can depend on each other without sharing a row, as when one frees a unique
+      // value that the other takes. We cannot see that, so all units for which it is possible
+      // share a component. If that is hot, they are merged in their order.
       if (change->is_ordered)
         connect(place, std::exchange(last_ordered_, place).value_or(place));
     }
   }
 
-  /// A table whose rows each refer to the one before would need a round for each.
+  /// The rows of one load do not wait for each other. Otherwise a table whose rows each refer
+  /// to the one before would need a round for each row.
   static bool is_same_load(const entry& left, const entry& right) {
     return left.action == entry_action::load && right.action == entry_action::load
            && left.table == right.table;
@@ -138,6 +147,8 @@ private:
   std::optional<std::size_t> last_ordered_;
 };
 
+/// Gives each unit its turn, in one pass in the order of the commits. Each hot component has at
+/// most one merged operation in a round.
 class scheduler {
 public:
   scheduler(const std::vector<unit>& units, obstacles earlier)
@@ -154,6 +165,8 @@ public:
   }
 
 private:
+  /// The merged operation of a component. It is closed when an ordered unit goes alone after
+  /// it, because later units that joined it would overtake that one.
   struct group {
     std::optional<std::size_t> place; ///< in `out_`
     std::size_t size_bytes = 0;
@@ -169,7 +182,8 @@ private:
     }
     const bool is_frozen = std::ranges::any_of(entries, &entry::is_frozen),
                is_ordered = std::ranges::any_of(entries, &entry::is_ordered);
-    // It could take a unique value before another row has given it up.
+    // `has_deferred_`: an earlier unit that may free a unique value, or a reference, has to
+    // wait for a later round. An ordered unit may need that, so it must not go first.
     const bool must_wait = is_frozen || (is_ordered && has_deferred_);
     auto& hot = groups_[graph_.component(place)];
     if (!must_wait && graph_.is_hot(place) && may_merge(entries, hot)
@@ -190,8 +204,10 @@ private:
     out_.push_back({entries, when});
   }
 
-  /// A held transaction that shares a row with this one has committed before it exactly if its
-  /// entry of that row comes before the last entry of this one; see sort_by_commit.
+  /// Whether the unit must wait behind a held transaction. Only those count that have committed
+  /// before it. One that shares a row with it has done so exactly if its entry of that row
+  /// comes before the last entry of this unit; see sort_by_commit. The units come in that
+  /// order, so the held entries are entered as the numbers rise.
   bool is_blocked(const unit& entries) {
     if (!entries.front()->operation.empty()) return false; // it needs its receipt
     for (auto& rest = earlier_.held;
@@ -209,8 +225,12 @@ private:
     });
   }
 
-  /// A restored database would merge otherwise, and so get other ids. Then the history of the
-  /// rows keeps a transaction from taking effect again (E6), and else its conditions.
+  /// Only plain captured changes are merged, up to the limits of an operation.
+  ///
+  /// The id of a merged operation depends on all its entries. A restored database would merge
+  /// other ones, so the id no longer keeps a transaction from taking effect twice. There the
+  /// history of its rows does that (E6), and otherwise its conditions. So entries in doubt go
+  /// alone, and so do overwrites, which have no conditions, unless they only add to counters.
   bool may_merge(const unit& entries, const group& hot) const {
     const auto is_plain = [&](const entry* change) {
       const auto is_readable = [](const auto& image) {

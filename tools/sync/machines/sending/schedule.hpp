@@ -1,5 +1,15 @@
-// Which entries of the outbox form one operation, and which operations can be sent together.
-// RULES.md of the folder above gives the reasons. Pure; any thread.
+// Decides which entries of the outbox form one operation, and which operations can be sent in
+// one request. Pure; any thread.
+//
+// Each operation of a request succeeds or fails by itself. Suppose that one transaction inserts
+// an order, the next one updates it, and both go in one request. If the chain postpones the
+// insert, it refuses the update, although nothing is wrong with that. So a transaction is sent
+// only when those that it depends on have their outcome. It depends on the earlier ones that
+// change one of its rows, or provide a row that it refers to (R7.2).
+//
+// A row that changes a thousand times would then need a thousand rounds. So long sequences of
+// dependent transactions are merged into one operation, which succeeds or fails as a whole
+// (R7.3).
 #pragma once
 
 #include "tools/sync/machines/entry.hpp"
@@ -8,8 +18,10 @@
 
 namespace tallymesh::tally::sync {
 
-/// SQLite has no transaction ids. This gives captured entries, which must come in ascending
-/// order, the name of their group as their transaction.
+/// SQLite has no transaction ids, so its triggers store a counter that grows within a
+/// connection. Where the counter does not grow, another connection has written, so a
+/// transaction has ended. This gives each run of captured entries a name, as their transaction.
+/// A run can have several real transactions. The entries must come in ascending order.
 class transaction_namer {
 public:
   void name(entry& change);
@@ -21,8 +33,10 @@ private:
   std::uint64_t counter_ = 0;
 };
 
-/// Groups entries, which must ascend, by transaction, and names those of SQLite. `boundary`: a
-/// transaction that is not among them ends at this number.
+/// Groups entries, which must ascend, by transaction, and names those of SQLite. Entries that
+/// may have been sent are grouped by their operation instead, and each unsent part of a split
+/// transaction is a unit of its own. `boundary`: a transaction that is not among them ends at
+/// this number.
 std::vector<unit> transactions_of(std::span<entry> entries,
                                   std::uint64_t boundary = UINT64_MAX);
 /// In the order of their commits, as far as they share rows.
@@ -36,6 +50,7 @@ struct held_change {
   footprint changes;
 };
 
+/// What earlier rounds have left for this one to respect.
 struct obstacles {
   std::vector<held_change> held{};
   /// These entries have failed in a merged operation.

@@ -16,6 +16,8 @@ std::size_t steps_in(const unit& entries) {
   return count;
 }
 
+/// The entry that a receipt blames. `step` counts from 1 through the steps of all entries. Null
+/// if the receipt names no step, and there are several.
 const entry* entry_of_step(const unit& entries, std::size_t step) {
   if (entries.size() == 1) return entries.front();
   step = steps_in(entries) == 1 ? 1 : step;
@@ -26,8 +28,10 @@ const entry* entry_of_step(const unit& entries, std::size_t step) {
   return nullptr;
 }
 
-/// A part or a row is a unit of its own, unless rows take each other's keys. The delete and the
-/// insert of a REPLACE stay together, so that partners take them for the same row (R6.9).
+/// Breaks unsent units up into single entries, for the parts of a split transaction and for
+/// `atomic = false`. A unit stays whole if its rows take each other's keys, because its steps
+/// work only together. The delete and the insert of a REPLACE stay together too, so that
+/// partners take them for the same row (R6.9).
 std::vector<unit> row_by_row(std::vector<unit> units) {
   std::vector<unit> rows;
   for (auto& entries : units) {
@@ -45,8 +49,9 @@ std::vector<unit> row_by_row(std::vector<unit> units) {
   return rows;
 }
 
-/// An initial load adds nothing to the chain for rows that it knows, and neither an overwrite
-/// nor a reversal brings an erased row back. A backfill skips retired rows (R1.6).
+/// Whether we must ask the chain what a store of this row would do, before we send it. A load
+/// must not store a row again that the chain has or has had. An overwrite or a reversal must
+/// not bring an erased row back (R4.2). A backfill skips retired rows (R1.6).
 bool needs_dry_run(const entry& change) {
   return change.table != nullptr && change.after && change.after->problem.empty()
          && (change.action == entry_action::backfill
@@ -55,12 +60,15 @@ bool needs_dry_run(const entry& change) {
                        || (change.is_reversal && change.is_new_row()));
 }
 
-/// R1.6: whether the set-up has written the entry, and not an application.
+/// Whether it is a row of a load or of a backfill. The set-up has written such an entry, and
+/// not an application, so nobody needs to be asked if its row is retired (R1.6).
 bool only_fills(const unit& entries) {
   return entries.size() == 1 && entries.front()->action <= entry_action::backfill;
 }
 
-/// R7.7: the dry run has accepted the row, and would notice it after a restore.
+/// R7.7: whether this row of a load may share an operation with others. A restored database
+/// would merge other rows, under other ids, so the id cannot keep the row from being stored
+/// twice. The dry run does: it must say that the chain has never had the row.
 bool loads_new_row(const unit& entries, std::span<const store_effect> effects) {
   const auto& change = *entries.front();
   return is_load(entries) && change.decision == decision::none && !change.overwrites()
@@ -72,8 +80,12 @@ entry* first_of_row(const unit& entries, const row_key& key) {
       entries, [&](const entry* other) { return other->key == key || other->old_key == key; });
 }
 
-/// R4.2: the row could be erased between the dry run and the store. `was_found`: by the dry
-/// run. Then its counters are added to, so it must not be deleted meanwhile either.
+/// R4.2. The dry run has shown that the row is not erased, but it could be erased before the
+/// store is executed, and the store would then bring it back. So the first change of the row
+/// gets a condition that fails in that case.
+///
+/// `was_found`: by the dry run. The store then only adds to the row's counters, so the row must
+/// not be deleted meanwhile either.
 void guard_against_erasure(const unit& entries, entry& change, bool was_found) {
   if (first_of_row(entries, change.key) != &change || change.action == entry_action::insert
       || !change.old_key.empty() || change.steps.size() != 1)
@@ -85,9 +97,10 @@ void guard_against_erasure(const unit& entries, entry& change, bool was_found) {
     expect = was_found && change.table->may_read ? "present" : "not_erased";
 }
 
-/// R7.1: for a row that the dry run has not found, so that there is nothing to add to. It can
-/// be hidden, or another writer can be faster, and the store must not replace what that has
-/// added.
+/// R7.1. An overwrite normally sends the differences of counters, but the dry run has found no
+/// row to add them to. So it sends the whole sums. The row may only be hidden from us, or
+/// another writer may create it first, and our sums would then replace their additions. So the
+/// store has the condition that the row is still missing.
 void store_whole_counters(const unit& entries, entry& change, store_effect found) {
   change.steps = {unconditional_store(change)};
   if (change.before && first_of_row(entries, change.key) == &change
@@ -95,14 +108,16 @@ void store_whole_counters(const unit& entries, entry& change, store_effect found
     change.steps.front().expect = found == store_effect::undeleted ? "deleted" : "absent";
 }
 
-/// R7.3: whether it has the id of an operation with several transactions.
+/// R7.3, R7.7: whether the entries have the id of a merged operation. Nothing stores that fact;
+/// it shows because the id is not the one that the first entry would get by itself.
 bool is_merged(const unit& entries, const std::string& instance) {
   const auto& first = *entries.front();
   return !first.operation.empty() && first.operation != operation_id_of(first, instance);
 }
 
-/// Each pass over the parts can end one more link of a chain. After so many it is refused, and
-/// a retry gets as many again.
+/// R2.8: whether a part that lacks another row gets one more try after the other parts. That
+/// row can be in a part that is postponed too, so one pass may not be enough. But it may also
+/// never come, so the eighth failure is a refusal. After a retry, the part gets as many again.
 bool may_postpone(const unit& entries) {
   constexpr std::uint64_t max_passes = 8;
   return entries.front()->is_split && (entries.front()->attempts + 1) % max_passes != 0;
@@ -113,21 +128,24 @@ const row_key& expected_key(const entry& change) {
   return change.old_key.empty() ? change.key : change.old_key;
 }
 
-/// Whether the chain already is as the change would leave it. An equal update is not harmless:
-/// two increments of 5 both give 6.
+/// Whether a failed change is needless, because the chain already is as the change would leave
+/// it. An update never counts, even if the values are equal: if two writers each raise a
+/// quantity from 5 to 6, one of the increments is lost, and that is a real conflict.
 bool is_harmless(const entry& change, const chain_row& row) {
   const bool exists = row.state == chain_row::presence::present;
   if (change.table == nullptr) return false;
   if (change.is_delete()) return !exists;
-  // A later change of the application has overtaken it.
+  // The row is gone, or a later change of our application has overtaken the backfill.
   if (change.action == entry_action::backfill && (!exists || row.is_of_this_account))
     return true;
   return (change.is_new_row() || change.action == entry_action::backfill) && exists
          && change.after && has_values(row, change.after->values);
 }
 
-/// Whether the row has come or gone since the dry run of an overwrite, which does not stop
-/// that.
+/// An overwrite is meant to win, but it has a condition that comes from its dry run; see
+/// `guard_against_erasure` and `store_whole_counters`. Returns whether that has failed only
+/// because the row has come or gone since. Then another attempt, with a new dry run, can
+/// succeed without a person.
 bool has_outdated_dry_run(const entry& change, const chain_row& row) {
   constexpr std::uint64_t max_attempts = 100;
   if (change.attempts >= max_attempts || !change.overwrites() || change.steps.size() != 1
@@ -145,7 +163,9 @@ bool inserts_counters(const unit& entries, const entry& change) {
   return !first_additions(change).empty() && first_of_row(entries, change.key) == &change;
 }
 
-/// Whether such an insert was sent in another way than the row on the chain needs.
+/// R7.9. An insert with counters creates its row, adds to it or replaces it, depending on who
+/// has written the row on the chain. The first attempt does not ask, and assumes that it
+/// creates the row. Returns whether the insert was sent in another way than `row` needs.
 bool needs_another_way(const unit& entries, const entry& change, const chain_row& row) {
   if (!inserts_counters(entries, change) || moved_keys(entries).contains(change.key)
       || change.steps.size() != 1 || change.seen)
@@ -193,15 +213,18 @@ void sender::on(round_started) {
   effects_.emplace_back(read_window{selected_, window_});
 }
 
+/// Decides what happens to each transaction of the window, and chooses the operations of this
+/// round. It asks for another window instead if this one is of no use.
 void sender::on(window_read window) {
   TALLYMESH_INVARIANT(round_.now == phase::reading);
   if (window.entries.empty() && is_loading()) {
     selected_ = entry_status::pending;
     return on(round_started{});
   }
-  // An operation can be sent again only whole. If it is merged, transactions that depend on it
-  // can be before the cut, and would overtake it. So if it does not fit into the largest
-  // window, it gets a round of its own.
+  // An operation without an outcome must be sent again with all its entries, but the window can
+  // end in the middle of them. We cannot leave it for later either: if it is merged,
+  // transactions that depend on it can be before the cut, and would overtake it. So we read the
+  // largest window. If it does not fit into that one, it gets a round of its own.
   const auto is_cut_off = [&](const entry& change) {
     return window.unfinished.contains(change.operation);
   };
@@ -217,6 +240,7 @@ void sender::on(window_read window) {
   auto transactions = transactions_of(round_.entries, window.barrier);
   carry_out_discards(transactions);
   auto units = whole_units(std::move(transactions), window);
+  // Nothing is left to send before the barrier, so it is the turn of the split transaction.
   if (units && units->empty() && round_.unsaved.updates.empty() && window.barrier != UINT64_MAX
       && (!window.is_cut || round_.entries.back().number > window.barrier)) {
     effects_.emplace_back(read_window{selected_, window_ = options_.max_window, true});
@@ -236,7 +260,9 @@ void sender::on(window_read window) {
     counted = apply_brake(*units, window);
   if (window.split || !options_.is_atomic) units = row_by_row(std::move(*units));
   sort_by_commit(*units);
-  // Units that depend on one of its transactions can be older than its last one.
+  // A merged operation that is sent again has just been sorted by its last transaction. A unit
+  // that depends on one of its earlier transactions would then come before it, so merged
+  // operations go first.
   std::stable_partition(units->begin(), units->end(), [&](const unit& entries) {
     return is_merged(entries, options_.instance);
   });
@@ -244,7 +270,9 @@ void sender::on(window_read window) {
 
   inspect_chain questions;
   auto taken = round_.unsaved.updates.size();
-  // The brake is stored together with the entries that it has counted, so it counts them once.
+  // The brake has also counted transactions whose turn comes in a later round, and must not
+  // count them again then. An update marks an entry as judged, so each of them gets one, in the
+  // transaction that stores the brake. These go first, so that real updates replace them.
   std::vector<entry_update> deferred;
   for (const auto& entries : counted)
     for (const auto* change : entries)
@@ -265,7 +293,9 @@ void sender::on(window_read window) {
   }
   questions.rows.insert(questions.counted.begin(), questions.counted.end());
   round_.end.has_progress = taken == 0 && window.is_cut && window_ < options_.max_window;
-  // Wide rows that change one after the other must not all be read again in each round.
+  // The next window is four times what this round has used. If only a few entries can go in
+  // each round, because they all change one row, the others are read again and again. So with
+  // wide rows, the window may shrink below `min_window`, to about `min_window_bytes`.
   const auto affordable = min_window_bytes * round_.entries.size() / (window.size_bytes + 1);
   window_ = taken == 0 ? options_.max_window
                        : std::clamp(4 * taken, std::min(affordable, options_.min_window),
@@ -275,7 +305,9 @@ void sender::on(window_read window) {
   effects_.emplace_back(std::move(questions));
 }
 
-/// The decision has marked whole transactions, so each window can give up its share of them.
+/// Gives the entries that are marked for a discard their final status, and takes them out of
+/// `transactions`. The decision has marked all entries of a transaction, so it does no harm if
+/// the window has only some. An entry that may have been sent needs its receipt first (E1).
 void sender::carry_out_discards(std::vector<unit>& transactions) {
   for (auto& entries : transactions)
     std::erase_if(entries, [&](entry* change) {
@@ -290,10 +322,16 @@ void sender::carry_out_discards(std::vector<unit>& transactions) {
   std::erase_if(transactions, [](const unit& entries) { return entries.empty(); });
 }
 
-/// Those whose turn can come in this round, in the order of their commits. The unsent parts of
-/// a split transaction form one unit. Nothing if another window must be read first.
+/// The transactions whose turn can come in this round, in the order of their commits. It leaves
+/// out those that go on behind the window, and those that come after the barrier. The unsent
+/// parts of a split transaction form one unit.
+///
+/// Returns nothing if it has found a transaction to split. The database must mark its entries
+/// first, and then another window must be read.
 std::optional<std::vector<unit>> sender::whole_units(std::vector<unit> transactions,
                                                      const window_read& window) {
+  // SQLite has no transaction ids, so the driver cannot tell which transactions go on behind
+  // the window. There we assume it of the one with the last captured entry.
   const auto last_counted = std::ranges::find_if(
       round_.entries.rbegin(), round_.entries.rend(),
       [](const entry& change) { return change.is_captured && change.operation.empty(); });
@@ -307,7 +345,8 @@ std::optional<std::vector<unit>> sender::whole_units(std::vector<unit> transacti
   const auto unsent_bytes = [](const unit& entries) {
     return entries.front()->operation.empty() ? bytes_of(entries) + entries.size() : 0;
   };
-  // If the largest window has no whole transaction, the largest one must make room.
+  // Large transactions that overlap can fill even the largest window so that none is whole in
+  // it. We would read that window forever, so the largest one counts as too large.
   const bool is_stalled = window_ == options_.max_window && round_.unsaved.updates.empty()
                           && !transactions.empty()
                           && std::ranges::none_of(transactions, is_whole);
@@ -346,8 +385,10 @@ void sender::hold_for_tables(std::vector<unit>& units, window_read& window) {
   });
 }
 
-/// R4.3. The brake records a transaction that may go on, whatever its outcome will be. So it
-/// follows the local tables in the order of the commits, which the outcomes do not have.
+/// R4.3: whether a transaction loses so many rows that a person must agree. If it may go on,
+/// the brake records it at once, whatever its outcome on the chain will be. The brake is to
+/// follow what the local tables have lost, in the order of the commits, and outcomes arrive in
+/// another order.
 bool sender::must_pause(row_balance balance, std::uint64_t time_ms, window_read& window) {
   const auto has_lost_rows = [&](const auto& name) {
     return balance.tables.at(name).lost() > 0;
@@ -386,7 +427,10 @@ std::vector<unit> sender::apply_brake(std::vector<unit>& units, window_read& win
   return counted;
 }
 
-/// Takes the unsent parts out of `units`, unless their whole transaction may go.
+/// R2.8: decides for the parts in this window what `apply_brake` and `choose` decide for a
+/// whole transaction. It goes by the driver's summary of all parts, because partners would wait
+/// for the rest once the first part is sent. Takes the unsent parts out of `units`, unless
+/// their whole transaction may go.
 void sender::judge_split(std::vector<unit>& units, window_read& window) {
   auto& whole = *window.split;
   const auto parts = std::ranges::find_if(
@@ -425,6 +469,9 @@ void sender::postpone(const unit& parts, std::string why) {
   record({parts, entry_status::waiting, postponed_reason, std::move(why)});
 }
 
+/// Fills `outgoing` with the units that the schedule lets go now, up to the size of a request,
+/// and gives them their ids. Those behind a held transaction are held too. A row of a load is
+/// held only after its dry run, because the chain may have it already.
 void sender::choose(const std::vector<unit>& units, std::vector<held_change> held) {
   std::size_t size = 0, count = 0;
   for (const auto& [entries, when] : schedule(units, {std::move(held), unmerged_})) {
@@ -461,6 +508,9 @@ void sender::on(chain_inspected chain) {
   finish();
 }
 
+/// Builds the steps of the chosen operations, stores them, and submits those that still have
+/// something to send. An operation that is sent again keeps its stored steps (E1).
+/// `chain.effects` has the dry runs in the order of the operations and their entries.
 void sender::prepare(const chain_inspected& chain) {
   std::span effects(chain.effects);
   std::vector<bool> may_merge;
@@ -510,8 +560,9 @@ void sender::prepare(const chain_inspected& chain) {
   effects_.emplace_back(submit{round_.outgoing});
 }
 
-/// R7.7: only neighbours are merged, so the rows keep their order. `may_merge`: for each
-/// outgoing operation.
+/// R7.7: puts the rows of a load, which are one operation each so far, into few large ones.
+/// Only neighbours are merged, so the rows keep their order. `may_merge`: for each outgoing
+/// operation.
 void sender::merge_loads(const std::vector<bool>& may_merge) {
   constexpr std::size_t max_load_bytes = 224 * 1024, step_overhead_bytes = 64;
   auto operations = std::exchange(round_.outgoing, {});
@@ -533,6 +584,9 @@ void sender::merge_loads(const std::vector<bool>& may_merge) {
   }
 }
 
+/// Returns true if the dry runs decide the unit without sending it: the chain has the row of a
+/// load already, or the row is retired, erased or in conflict. Otherwise it adjusts the steps
+/// to what the dry runs have found. `effects`: one for each entry that needs a dry run.
 bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effect> effects,
                                 std::uint64_t height) {
   using enum store_effect;
@@ -602,7 +656,12 @@ void sender::on(receipts_received answer) {
   effects_.emplace_back(std::move(questions));
 }
 
-/// `has_gap`: an earlier operation of the request was not executed.
+/// Turns the receipt of an operation into the next status of its entries. A failure that
+/// depends on the row goes to `failures`, for `explain`. If a merged operation fails, its
+/// transactions are only taken apart, because most of them are not to blame (R7.3).
+///
+/// `has_gap`: an earlier operation of the request has not taken effect, and will be sent again.
+/// It may bring the row that this one lacks, so that is no reason for a refusal yet.
 void sender::judge(const unit& entries, const receipt& answer, bool has_gap) {
   using enum receipt::outcome;
   outcome decided{entries,       entry_status::refused, answer.reason,
@@ -635,6 +694,10 @@ void sender::judge(const unit& entries, const receipt& answer, bool has_gap) {
   }
 }
 
+/// Decides about a failed operation, now that its rows on the chain are known. It is sent again
+/// if we can remove the cause ourselves: values of anonymised fields (R4.7), the wrong kind of
+/// insert (R7.9), an outdated dry run, or a needless change. The changes of erased rows are
+/// discarded (R4.2). All else waits for a person, with the chain's row to look at.
 void sender::explain(outcome failure, const std::map<row_key, chain_row>& on_chain) {
   constexpr std::uint64_t max_attempts = 20;
   bool has_anonymised_values = false;
@@ -667,6 +730,7 @@ void sender::explain(outcome failure, const std::map<row_key, chain_row>& on_cha
   record(failure);
 }
 
+/// A captured transaction is split and sent again (R2.8). Only what cannot be split is refused.
 void sender::refuse_as_too_large(outcome refusal) {
   const auto& entries = refusal.entries;
   if (entries.size() > 1 && entries.front()->is_captured && !has_overlapping_moves(entries)) {
@@ -689,8 +753,11 @@ void sender::send_again(const unit& entries) {
   record({entries, selected_});
 }
 
-/// R7.3: the transactions have not used their own ids yet. That of `cause` goes alone next
-/// time. R7.7: all rows of a load do, because each further cause would take another round.
+/// Makes the entries of a failed merged operation pending again. Their `attempts` stay, because
+/// they have not used their own ids yet. The transaction of `cause` goes alone next time, so
+/// that it gets an outcome of its own (R7.3). Of a load, all rows go alone, because each
+/// further cause would take another round; if it was only too large, later ones get half the
+/// rows (R7.7).
 void sender::unmerge(const unit& entries, const entry* cause, bool is_too_large) {
   if (!is_load(entries))
     unmerged_.insert((cause != nullptr ? cause : entries.front())->number);
@@ -704,6 +771,9 @@ void sender::unmerge(const unit& entries, const entry* cause, bool is_too_large)
   record({entries, selected_});
 }
 
+/// Notes the new status of the entries for the next `flush`. If one entry has caused a failure,
+/// the others only point to it. An entry of an erased row is discarded instead of waiting for a
+/// person, because it must not keep its values (R4.2).
 void sender::record(const outcome& decided) {
   auto& unsaved = round_.unsaved;
   for (const auto* change : decided.entries) {
@@ -722,15 +792,18 @@ void sender::record(const outcome& decided) {
     if (update.is_erased && update.status != entry_status::done)
       update.status = entry_status::discarded;
     if (update.status == entry_status::discarded) give_up(*change);
-    // What has waited behind this entry is looked at again.
+    // A decision or an erasure has ended this entry, so others may have waited behind it. All
+    // waiting entries become pending, and later rounds hold those again that must still wait.
     if (update.status >= entry_status::done
         && (change->decision != decision::none || update.is_erased))
       unsaved.releases_waiting = true;
   }
 }
 
-/// R1.4: the fields that it has changed get the values of the chain, and a row that it has
-/// added goes, together with the rest of its transaction. Only a decision removes a row.
+/// R1.4. The local table still has a discarded change, and the chain never will. So in a table
+/// that receives, we ask the applier through the inbox to take it back: the changed fields get
+/// the values of the chain, and an added row goes, together with the rest of its transaction.
+/// Only the decision of a person removes a row.
 void sender::give_up(const entry& change) {
   if (change.table == nullptr || !change.table->receives || change.table->is_keyless
       || (!change.before && !change.after))

@@ -1,17 +1,43 @@
-// Sends the outbox to the chain, in rounds: events in, effects out (RULES.md). Effects are
-// carried out in order. The last one either ends the round, or its answer is the next event.
-// After any failure the next event is round_started. Pure; one thread.
+// Sends the entries of tally_outbox to the chain, each exactly once (E1 to E6 in RULES.md).
+// Events go in and effects come out; sources/outbox/sender_driver carries the effects out, in
+// order. The last one either ends the round, or its answer is the next event. After any failure
+// the next event is round_started. Pure; one thread.
 //
-// A transaction is sent, held, paused and discarded as a whole. One that is too large for an
-// operation is *split*: the database marks all its entries, and later windows have either only
-// parts of one such transaction, or none. Its turn comes when all earlier transactions have an
-// outcome or are held. Then the driver sums it up, so that it is judged whole although it never
-// is in memory. Its parts go before all later transactions, until one of them fails. The
-// chain checks references and unique values after each part, and a database can check them only
-// at the end. So a part that lacks another row is *postponed*, with those that depend on it,
-// until all others have their outcome. Rows without a key are postponed too, until the chain
-// has all rows with one. Nothing can take them back, so a discard could otherwise never undo a
-// transaction that has also written to a log table.
+// The database and the chain share no transaction. Suppose that we sent "add 5 to the stock",
+// and crashed before we had marked the entry as done. The next process would find it pending,
+// and add 5 again. So the id and the steps of an operation are stored with its entries before
+// it is sent. The next process sends the same id, and the chain answers with the first receipt.
+//
+// A round goes through these phases, and skips those that it does not need:
+//
+//   reading     Reads a *window*, the oldest unsent entries, and groups them into transactions.
+//               Discards, pauses or holds some, and chooses those that can go together.
+//   preparing   Asks the chain about rows where the steps depend on that, builds the steps, and
+//               stores them with the ids.
+//   sending     Submits the operations in one request, and gets a receipt for each.
+//   explaining  Reads the rows of failed operations from the chain. They show whether to try
+//               again, whether the change was needless, or what a person must decide about.
+//
+// Invariants:
+//
+// - All entries of an operation have its id, and that is durable before they are sent (E1).
+// - An entry gets another id only after its operation has ended without effect (E2).
+// - No transaction overtakes an earlier one that it depends on; see schedule.hpp.
+// - A transaction is sent, held, paused and discarded as a whole, unless `is_atomic` is off.
+// - Correctness depends only on what is stored. What the sender remembers between two rounds,
+//   such as the size of the window, only saves work.
+//
+// A transaction that is too large for an operation is *split* (R2.8): the database marks all
+// its entries as *parts*, and later windows have either only parts of one such transaction, or
+// none. Its turn comes when all earlier transactions have an outcome or are held. Then the
+// driver sums it up, so that it is judged whole although it never is in memory. Its parts go
+// before all later transactions, until one of them fails.
+//
+// The chain checks references and unique values after each part, whereas the database may have
+// checked them only at the commit. So a part that lacks another row is *postponed*, with those
+// that depend on it, until all others have their outcome. Rows without a key are postponed too,
+// until the chain has all rows with one. Nothing can take them back, so a discard could
+// otherwise never undo a transaction that has also written to a log table.
 #pragma once
 
 #include "tools/sync/machines/brake.hpp"
@@ -28,7 +54,8 @@ constexpr std::size_t max_unit_steps = 1000;
 /// The reason of a waiting entry that is postponed.
 inline const std::string postponed_reason = "later_part";
 
-/// What a store without a condition would do.
+/// What a store without a condition would do. `undeleted` and `unerased`: it would bring back a
+/// row that was deleted, or erased.
 enum class store_effect { unknown, created, changed, unchanged, undeleted, unerased, retired };
 
 struct receipt {
@@ -61,7 +88,8 @@ struct row_balance {
   void add(const entry& change, std::uint64_t count = 1);
 };
 
-/// How far a split transaction has come.
+/// How far a split transaction has come. `queued`: the brake has not counted it yet. `judged`:
+/// the brake has, but it must wait. `started`: its parts may be on the chain.
 enum class split_stage { queued, judged, started };
 constexpr auto names_of(split_stage) { return std::array{"", "judged", "started"}; }
 
@@ -107,7 +135,8 @@ using event = std::variant<round_started, window_read, chain_inspected, receipts
 
 // --- Effects. Their entries are valid until the next round_started.
 
-/// By status and not behind a cursor, because a transaction can commit a low number late.
+/// Asks for the oldest entries with a status. A cursor would not do: numbers are drawn before
+/// the commit, so entry 7 can become visible after entry 8 was sent.
 struct read_window {
   entry_status status = entry_status::pending;
   std::size_t max_entries = 0;
@@ -133,7 +162,7 @@ struct entry_update {
   bool is_erased = false; ///< all its values are to be removed
 };
 
-/// In one transaction.
+/// Stores all of this in one transaction of the database.
 struct persist {
   std::vector<entry_update> updates;
   std::vector<row_change> inbox{}; ///< to be appended

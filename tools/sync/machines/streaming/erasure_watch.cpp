@@ -45,7 +45,9 @@ const watched_row* erasure_watch::find(std::uint64_t order) const {
 void erasure_watch::screen(std::span<logged_change> changes) {
   std::set<row_key> deleted;
   for (auto& change : rows_.empty() ? changes.first(0) : changes) {
-    // L6: it is read again, so its keys are older than ours. Its repair looks for erased rows.
+    // L6: this change is read again after the held rows were lost. It is older than the keys
+    // that we know, so we cannot follow a row through it. Its repair looks for erased rows
+    // instead.
     if (change.moved_since != 0) {
       rows_.erase(change.key);
       rows_.erase(change.old_key);
@@ -53,7 +55,8 @@ void erasure_watch::screen(std::span<logged_change> changes) {
     }
     if (change.begins_another) deleted.clear();
     const bool moves = !change.old_key.empty();
-    // With a deferred key, the erased row can leave after the other one has come.
+    // Another row takes this key, so the erased one is no longer there. With a deferred key
+    // that does not follow, because the erased row can leave after the other one has come.
     if (moves && !change.table->has_deferred_key) rows_.erase(change.key);
     const auto [first, end] = rows_.equal_range(moves ? change.old_key : change.key);
     const bool is_replace = change.is_insert && deleted.contains(change.key);

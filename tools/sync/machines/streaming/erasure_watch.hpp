@@ -1,7 +1,14 @@
-// R4.8: keeps a log from bringing back the rows whose erasure is open at this copy. The chain
-// refuses to update an erased row, but it cannot tell one that is deleted and inserted again
-// from a new one. Neither can we, because a log has no old values. So such an insert waits for
-// a person. Pure; one thread.
+// R4.8: keeps a log from bringing back the rows whose erasure is open at this copy. Pure; one
+// thread.
+//
+// The chain has erased a customer, and the local table still has her. If the application
+// updates that row, the chain refuses the change. But if it deletes the row and inserts it
+// again, the chain sees a new row, and the erased values are back. We cannot tell it from a new
+// row either, because a log has no old values. So while the order is open, such an insert waits
+// for a person.
+//
+// For this, the watch follows each such row through its changes of key. It also notes when a
+// change shows that the application has removed the values, which the order waits for.
 #pragma once
 
 #include "tools/sync/machines/streaming/logged_change.hpp"
@@ -27,7 +34,8 @@ public:
   /// After the changes that it has screened. Null if another row has taken its key.
   const watched_row* find(std::uint64_t order) const;
 
-  /// The changes of one transaction of the log. Transactions come in their order.
+  /// Marks the changes of erased rows, and clears anonymised fields in the others. `changes`:
+  /// of one transaction of the log. Transactions come in their order.
   void screen(std::span<logged_change> changes);
   /// By order, `has_values` of the rows that have had values since the last call.
   std::map<std::uint64_t, bool> take_news() { return std::exchange(news_, {}); }

@@ -7,7 +7,8 @@ namespace tallymesh::tally::sync::streaming {
 
 namespace {
 
-/// Others wait for it without changing it.
+/// Whether the key stands for something that others depend on, and not for a row that they
+/// change: the values that they refer to, or all rows of their table.
 bool is_provided(const row_key& key) {
   return key.table == link_table || key == all_rows_of(key.table);
 }
@@ -29,8 +30,9 @@ const row_version* replaced_by(const logged_change& change, const held_row* row,
   return is_replace ? &*row->deleted : nullptr;
 }
 
-/// The newest change of a row decides whether it is a cause. So when the application corrects
-/// or deletes a refused row, its group is repaired without a person.
+/// Sets the status of a row after a change. The newest change decides whether the row is a
+/// cause. So when the application corrects or deletes a refused row, its group is repaired
+/// without a person.
 void judge_row(held_row& row, const logged_change& change, const holder::context& transaction) {
   using enum entry_status;
   if (change.treatment == treatment::give_up)
@@ -88,8 +90,12 @@ const held_row* holder::find_row(const row_key& key) const {
   return found == rows_.end() ? nullptr : &found->second;
 }
 
-/// Rows without a key hold up no others. But a repair finds them by comparing their whole
-/// table, so it cannot tell whose they are, and all that wait must be in one group.
+/// Each change needs `all_rows_of` its table, so it waits if the whole table does. `is_held`:
+/// the footprint is for holding the change, and not for asking whether it must wait.
+///
+/// The two differ for rows without a key. These hold up no others. But a repair finds them by
+/// comparing their whole table, so it cannot tell whose they are, and all that wait must be in
+/// one group.
 footprint holder::footprint_of(const logged_change& change, bool is_held) const {
   footprint found{.needs = {all_rows_of(change.key.table).to_text()}};
   if (is_provided(change.key))
@@ -108,6 +114,9 @@ footprint holder::footprint_of(const logged_change& change, bool is_held) const 
   return found;
 }
 
+/// Whether the change stays behind alone, without holding its transaction: it is given up, or
+/// its row is an erased one. An insert is a new row, unless it only brings back what its
+/// transaction has just deleted, as a REPLACE or a move to another partition does.
 bool holder::is_apart(const context& transaction, const logged_change& change) const {
   if (change.treatment == treatment::skip) return false;
   if (change.is_erased() || change.treatment == treatment::give_up) return true;
@@ -131,6 +140,9 @@ void holder::begin(context& transaction) {
   if (transaction.first == 0) transaction.first = transaction.group = ++last_number_;
 }
 
+/// The changes that the chain has already, as earlier parts, have no effect to keep. But their
+/// keys are entered too, so that later changes of these rows wait for the rest of the
+/// transaction.
 void holder::hold(context& transaction, std::span<const logged_change> changes) {
   begin(transaction);
   known_groups_.insert(transaction.group);
@@ -188,7 +200,8 @@ void holder::keep_open(std::uint64_t group, const std::string& id) {
   enter({open_table, id}, group);
 }
 
-/// A discarded row holds up nothing, and begins anew unless it is erased.
+/// The row under this key, which joins `group` unless it has one. A discarded row holds up
+/// nothing, so it begins anew. If it is erased, it keeps what it knows of that.
 held_row& holder::enter(const row_key& key, std::uint64_t group) {
   auto& row = rows_[key];
   if (row.group != 0 && row.status != entry_status::discarded) return row;
@@ -198,8 +211,11 @@ held_row& holder::enter(const row_key& key, std::uint64_t group) {
   return row;
 }
 
-/// Removes the row that the change concerns from its key. With a deferred key, the transaction
-/// can have brought a second row there. Then the old values say which of the two is meant.
+/// Removes the row that the change concerns from its key, and returns it. If no held change has
+/// put a row there, it is the chain's own row, and gets this key as its origin.
+///
+/// With a deferred key, the transaction can have brought a second row there (R6.5). Then the
+/// old values say which of the two is meant.
 row_version holder::take_row(const context& transaction, const logged_change& change,
                              held_row& row) {
   auto& versions = row.versions;
@@ -222,6 +238,10 @@ row_version holder::take_row(const context& transaction, const logged_change& ch
   return taken;
 }
 
+/// Adds one change to the net effect on its keys. It finds the row that the change concerns,
+/// takes it from its old key, and puts it under the new one unless it is deleted. The row
+/// carries its origin and its erasure along. So after the key changes from 1 to 2 and then to
+/// 3, key 3 has a row with the origin 1, and the repair sends one rekey (R6.3).
 void holder::fold(context& transaction, const logged_change& change, std::uint64_t group) {
   const auto touch = [&](const row_key& key) -> held_row& {
     auto& row = enter(key, group);
@@ -248,6 +268,7 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
   const bool was_discarded = former.is_erased() && former.status == entry_status::discarded;
   const bool is_to_discard = former.is_erased() && former.decision == decision::discard;
   row_version version{.is_inserted = change.request.expect.is_null()};
+  // The log shows a row that moves to another partition as a delete and an insert.
   const bool changes_partition =
       change.is_insert && change.is_attached && deleted && !transaction.is_repair;
   if (changes_partition && (!replaced || deleted->is_erased())) {
@@ -264,10 +285,11 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
     version.moved_since = change.moved_since;
   if (&former != &row && former.versions.empty()) set_status(former, entry_status::waiting);
   if (change.is_delete()) judge_row(row, change, transaction);
-  // The chain should lack a row under a key that it has only got in held changes. But a repair
-  // can have sent it before it was refused, and a producer can repeat an insert. So the next
-  // repair deletes it, and the brake does not count that. Not so if an equal row may have
-  // stayed (R6.5).
+  // A row leaves a key that it has only got in held changes, so the chain should have nothing
+  // under that key. But it can: a repair may have sent the row before a later part was refused,
+  // and a producer can repeat an insert. So the next repair deletes the key, as a confirmed
+  // delete that the brake does not count. We leave that out if the key is deferred and the row
+  // has come in this transaction, because an equal row may have stayed there (R6.5).
   const bool may_be_on_chain =
       version.number != 0 && (!version.is_erased() || version.erased.can_be_any())
       && (version.number < transaction.first || change.old_image.empty());
@@ -286,6 +308,8 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
     transaction.deleted_key = change.key;
     return;
   }
+  // K7: an event can lack a large value that has not changed. An earlier held event may have
+  // it.
   auto columns = version.is_erased() ? value_map() : change.columns;
   for (auto& [name, content] : columns)
     if (const auto* earlier = find(version.columns, name);

@@ -1,6 +1,25 @@
-// The rows of the transactions that wait (L4 in RULES.md). A log cannot wait, so its position
-// passes such a transaction, and only the net effect on each key is kept. Transactions that
-// share a row form a group, which a repair later sends as one transaction. Pure; one thread.
+// The rows of the transactions that wait (L4 and L5 in RULES.md). sources/held_store keeps them
+// in tally_held. Pure; one thread.
+//
+// Suppose that the chain refuses a new order. If the stream stopped there, one bad row would
+// hold up all tables, and the server would keep its log until a person decides. If the stream
+// only skipped it, the next transaction would add items to an order that the chain lacks. So
+// the position passes such a transaction, and we *hold* it, with each later one that changes or
+// refers to one of its rows.
+//
+// Only the net effect on each key is kept, so a busy row takes no more room than a quiet one.
+// Then the transactions that share a row can no longer be told apart. They form a *group*,
+// which a repair later sends as one transaction, with the rows as they are by then.
+//
+// The status of a row is one of these:
+//
+//   waiting          It is held only because of its group.
+//   refused, paused  It is a *cause*. A group can be repaired once it has none.
+//   discarded        A person has given it up. It is in no group, and holds up nothing.
+//
+// A key is in at most one group, so a transaction that touches two groups merges them. An
+// erased row is held *apart*, outside the group of its transaction, so that the rest of that
+// can go on (L7).
 #pragma once
 
 #include "tools/sync/machines/holds.hpp"
@@ -27,8 +46,12 @@ struct row_version {
   bool is_erased() const { return !erased.key.empty(); }
 };
 
-/// Besides the keys of rows, these have one: `all_rows_of` a table, the rows without a key, the
-/// values by which others refer to a held row, and the transactions that are open on the chain.
+/// What is held under one key. Not all keys are those of rows:
+///
+/// - `all_rows_of` a table: any of its rows can differ, as after a TRUNCATE or a gap.
+/// - A table with an empty `hex`: its rows without a key.
+/// - `link_table`: values by which other rows can refer to a held one (R7.2).
+/// - `open_table`: a transaction of the group whose first parts are on the chain (R2.7).
 struct held_row {
   std::uint64_t number = 0, last_change = 0; ///< from one counter, like the groups
   std::uint64_t group = 0;                   ///< 0 once it is discarded
@@ -71,6 +94,8 @@ struct held_update {
 void add_keys_of(const logged_change& change, const link_reader& links,
                  std::set<row_key>& keys);
 
+/// Works out what one operation does to the held rows. It gets the stored rows that can matter,
+/// changes them in memory, and returns the difference as a `held_update`.
 class holder {
 public:
   /// One transaction, which can be held in several calls, and by several holders.
@@ -93,8 +118,9 @@ public:
   /// After its last changes. `open_id`: of its parts that the chain has, if any.
   void end(const context& transaction, const streaming::transaction& whole,
            const std::string& open_id);
-  /// For each change of a transaction that goes on. It leaves behind only the rows that are
-  /// erased (L7) or discarded. Returns whether this is one.
+  /// For each change of a transaction that goes on. If the change concerns a row that is erased
+  /// (L7) or discarded, this holds it, and returns true. The transaction is then sent without
+  /// it.
   bool holds_apart(context& transaction, const logged_change& change);
   /// R2.7: the repair of the group will end this transaction.
   void keep_open(std::uint64_t group, const std::string& id);

@@ -34,6 +34,8 @@ log_verdict judge_log(const log_position& on_chain, const log_facts& here) {
   if (on_chain.source.database != here.identity.database) return log_verdict::other_database;
   const bool is_same_timeline = on_chain.source.timeline == here.identity.timeline;
   const auto left_at = here.history.find(on_chain.source.timeline);
+  // Up to here, this server has the log that the chain was fed from. After a fail-over, that is
+  // where it has left the old timeline.
   const auto common_end = is_same_timeline                ? here.current_lsn
                           : left_at == here.history.end() ? 0
                                                           : left_at->second;
@@ -105,7 +107,8 @@ void log_cursor::jump_to_snapshot(std::uint64_t lsn) {
   awaits_last_commit_ = false;
 }
 
-/// Each change has one, so only its second word is written anew.
+/// Each change needs this text, and within a transaction only the count of changes differs. So
+/// the text is built once, and then only that word is replaced.
 std::string log_cursor::text_after_change() {
   if (first_text_.empty())
     first_text_ = log_position{position_.source, reading_.lsn,           0,

@@ -1,5 +1,11 @@
 // How far the chain has the log of a database, and what follows from it when the process starts
 // (L1 to L3 in RULES.md). Pure; any thread.
+//
+// An LSN alone does not identify a place in the log. Suppose that the chain has all commits up
+// to LSN 500, and the server is restored to 400. It soon passes 500 again, with other
+// transactions. If we went on from there, we would skip these, and partners would keep rows
+// that the database has lost. So the position also names the log, and the last commit by its
+// LSN and its time. A log that lacks this commit sends nothing until a person promotes it.
 #pragma once
 
 #include "tools/sync/machines/streaming/pgoutput.hpp"
@@ -49,8 +55,10 @@ enum class log_verdict {
 };
 log_verdict judge_log(const log_position& on_chain, const log_facts& here);
 
-/// Follows the stream of a slot, which begins before the position. Errors: conflict, if it is
-/// not the log whose position the chain has (L3).
+/// Follows the stream of a slot, and tells which of its changes the chain has already. The slot
+/// is confirmed only after the chain has moved, so its stream can begin before the position. If
+/// it begins before the position's last commit, that commit must come by before anything counts
+/// as unsent. Errors: conflict, if it is not the log whose position the chain has (L3).
 class log_cursor {
 public:
   /// `slot_lsn`: where the stream begins.

@@ -63,7 +63,7 @@ struct logged_change {
   streaming::treatment treatment = treatment::send;
   std::optional<error> problem{}; ///< why it cannot be sent
   /// R6.5: `image_digest` of the old row, if the key can be deferred. It tells apart the rows
-  /// that have one key for a moment.
+  /// that briefly share one key.
   std::string old_image{};
   value_map columns{};      ///< K7: the new row, if the source cannot read it again
   positions reached{};      ///< after it

@@ -130,7 +130,8 @@ private:
 
 result<message> decode(std::string_view encoded) { return message_reader(encoded).run(); }
 
-/// Each transaction needs several, and snprintf would take longer than decoding it.
+/// Without snprintf: each transaction needs several of these texts, and that would take longer
+/// than decoding the transaction.
 std::string lsn_text(std::uint64_t lsn) {
   char text[17];
   auto* end = std::to_chars(text, text + 8, lsn >> 32, 16).ptr;

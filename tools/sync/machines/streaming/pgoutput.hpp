@@ -36,11 +36,8 @@ struct relation {
 
 /// Refers to the message.
 struct column_value {
-  enum class kind {
-    unchanged,
-    null,
-    text
-  }; ///< the log lacks a long value that has not changed
+  /// `unchanged`: the log lacks a long value that the update has left as it was.
+  enum class kind { unchanged, null, text };
   kind type = kind::unchanged;
   std::string_view text{};
 };

@@ -8,7 +8,8 @@ namespace {
 
 using outcome = sending::receipt::outcome;
 
-/// A gateway refuses for these without saying which row is meant.
+/// Whether the refusal is caused by a row, although it names no step. The gateway rejects such
+/// rows before the operation is executed. We find the row by halving the operation.
 bool concerns_one_row(const sending::receipt& receipt) {
   constexpr std::string_view reasons[] = {"wrong_type", "out_of_range", "missing_field",
                                           "key_too_long"};
@@ -23,8 +24,10 @@ summary summary_of(std::span<const logged_change> changes) {
   return all;
 }
 
-/// R6.5: whether a row leaves a deferred key that a row has got before. They can be two rows,
-/// and then the changes are wrong in their order. A repair sends their net effect.
+/// R6.5. With a deferred key, a transaction can put a second row under a key before the first
+/// one leaves it. Sent in that order, the store would overwrite the first row, and the delete
+/// would then remove the second. Returns whether these changes can be such a case. The
+/// transaction is then held, and a repair sends its net effect.
 bool doubles_a_key(std::span<const logged_change> changes) {
   std::set<row_key> taken;
   return std::ranges::any_of(changes, [&](const logged_change& change) {
@@ -78,6 +81,7 @@ void streamer::push(transaction added, summary all) {
   queued_bytes_ += last.size_bytes;
 }
 
+/// The queued changes were screened before these rows were known, so they are screened now.
 void streamer::watch(erasure_watch rows) {
   for (auto& next : queue_)
     if (!next.is_repair()) rows.screen(std::span(next.changes).subspan(next.sent));
@@ -115,7 +119,8 @@ std::map<std::string, std::uint64_t> streamer::large_losses() const {
   return queue_.front().all.large_losses();
 }
 
-/// A round ends with the first operation that holds something, so it seldom needs them all.
+/// Looks only a few operations ahead. A round ends with the first operation that holds
+/// something, so the keys of the whole queue would mostly be read in vain.
 std::set<row_key> streamer::keys_to_look_up(const link_reader& links) {
   std::set<row_key> keys;
   std::size_t count = 0;
@@ -131,7 +136,8 @@ std::set<row_key> streamer::keys_to_look_up(const link_reader& links) {
 
 // --- Rounds
 
-/// Walks along the queue, one operation at a time.
+/// Plans one round: it walks along the queue, and cuts one operation at a time. It leaves the
+/// queue as it is, and notes in an `extent` what each operation would change.
 class streamer::cutter {
 public:
   cutter(streamer& owner, holder& held, const std::set<std::string>& empty_tables,
@@ -158,6 +164,9 @@ public:
   }
 
 private:
+  /// To judge a transaction that loses many rows, the brake must know whether it empties a
+  /// table. The owner finds that out only for the first transaction of a round, so such a one
+  /// waits until it is the first.
   bool may_take_next() const {
     if (next_ == end_) return false;
     const auto& next = owner_.queue_[next_];
@@ -165,7 +174,9 @@ private:
            || next.all.large_losses().empty();
   }
 
-  /// Returns whether the operation can have further transactions. A part has its own.
+  /// Puts as much of the transaction into the operation as fits, or holds it. Returns whether
+  /// the operation can have further transactions. A part of a large one has an operation to
+  /// itself.
   bool take(queued& next) {
     const auto count = fitting_changes(next);
     const bool completes =
@@ -189,7 +200,8 @@ private:
            && size_bytes_ + whole.size_bytes <= owner_.options_.max_bytes;
   }
 
-  /// For an empty operation. At least one, unless none is left.
+  /// How many of the unsent changes fit into an empty operation. At least one, unless none is
+  /// left. It cuts before a change that is attached only if there is no other place.
   std::size_t fitting_changes(const queued& next) const {
     const auto rest = std::span(next.changes).subspan(sent_);
     std::size_t count = 0;
@@ -201,7 +213,9 @@ private:
     return cut > 0 ? cut : count;
   }
 
-  /// L4. The brake has judged a transaction of the log before its first part.
+  /// L4: holds the transaction if it has a cause of its own, depends on a held one, or is
+  /// paused by the brake. Returns whether it has. The brake is not asked again once parts are
+  /// on the chain, because it has judged the transaction before the first one.
   bool holds_whole(const queued& whole) {
     const bool has_begun = !open_id_.empty();
     const bool waits =
@@ -235,7 +249,10 @@ private:
     }
   }
 
-  /// R2.7. A repair begins again after a crash, so its group remembers the id.
+  /// R2.7: names the transaction that this operation is a part of, so that partners wait for
+  /// its end mark, which goes with the last part. After a crash, a repair does not go on where
+  /// it was, but begins again. It must still end the parts that it has sent, so its group
+  /// remembers the id.
   void mark_part(const queued& next, bool completes) {
     const bool begins = open_id_.empty();
     if (begins)
@@ -277,7 +294,8 @@ std::vector<operation> streamer::next_round(holder& held,
                                             const std::set<std::string>& empty_tables,
                                             const std::string& seed) {
   TALLYMESH_INVARIANT(sent_.empty());
-  // The search for a size that the chain takes would waste the later operations.
+  // While we search for a size that the chain takes, the first operation is likely to fail, and
+  // all later ones would fail with it. So we send only one.
   const auto max_operations = max_changes_ < options_.max_changes ? 1 : options_.max_operations;
   std::vector<operation> operations;
   for (cutter walk(*this, held, empty_tables, seed);
@@ -302,18 +320,23 @@ streamer::finish_round(std::span<const sending::receipt> receipts) {
     brake_ = done.deletes;
     max_changes_ = std::min(options_.max_changes, max_changes_ + max_changes_ / 4 + 1);
   }
-  // L1: the later ones have failed their condition.
+  // L1: only the first failure says anything. The later operations have failed because the
+  // position was not the one that they expected.
   if (out.done < sent.size()) TALLYMESH_CHECK(judge(sent[out.done], receipts[out.done], out));
   return out;
 }
 
-/// Notes in the refused change what the next round does with it.
+/// Finds the change that has made the operation fail, and notes in it what the next round does
+/// with it. If the receipt blames no change, the stream waits, or tries a smaller operation. A
+/// change of an erased row is set apart, and one with anonymised fields loses them (L7); the
+/// rest of the transaction goes on. Otherwise the whole transaction is held.
 result<void> streamer::judge(const extent& failed, const sending::receipt& receipt,
                              round_outcome& out) {
   if (receipt.step == 1 && receipt.result == outcome::conflict)
     return make_error(errc::expired, "another operation has moved the position in the log");
   const auto& rows = failed.rows;
-  // The first step moves the position.
+  // Steps count from 1, and the first one moves the position. An operation that has run out of
+  // gas names the step at which that happened, which is not to blame.
   const bool names_row =
       receipt.step >= 2 && receipt.step - 2 < rows.size() && receipt.reason != "out_of_gas";
   if (receipt.result == outcome::postponed || rows.empty()
@@ -331,7 +354,9 @@ result<void> streamer::judge(const extent& failed, const sending::receipt& recei
     cause.erased = {cause.key};
     return {};
   }
-  // The refusal names the field. In an append-only table, the same one names the table.
+  // L7: the chain refuses a value for an anonymised field as "wrong_state", and names the
+  // field. An append-only table gives the same reason, but with the name of the table. Then
+  // there is nothing to clear, and it is an ordinary refusal.
   if (const auto name = receipt.detail.substr(receipt.detail.rfind('(') + 1);
       receipt.reason == "wrong_state" && name.ends_with(')'))
     if (auto cleared = clear_fields(cause, {name.substr(0, name.size() - 1)});
@@ -355,6 +380,8 @@ result<void> streamer::judge(const extent& failed, const sending::receipt& recei
   else
     cause.problem = error{errc::refused, receipt.detail, receipt.reason};
   refused->all.has_cause = true;
+  // A whole transaction is held by the next round. Of a larger one we have only some segments,
+  // so we drop them, and the owner holds it from its file.
   if (refused->size == transaction::extent::whole) return {};
   out.refused = {cause, refused->is_repair() ? 0 : refused->changes[refused->sent].number};
   queue_.clear();
@@ -363,8 +390,10 @@ result<void> streamer::judge(const extent& failed, const sending::receipt& recei
   return {};
 }
 
-/// The chain checks references and unique values at the end of each part, and the net effect of
-/// several transactions need not have an order in which they hold.
+/// Moves a change to the end of its repair. A repair sends the net effect of several
+/// transactions, which has no natural order, but the chain checks references and unique values
+/// at the end of each part. So a row can be refused only because it comes before one that it
+/// needs.
 void streamer::postpone(queued& repair, std::size_t place) {
   const auto found = repair.changes.begin() + static_cast<std::ptrdiff_t>(place);
   auto moved = std::move(*found);

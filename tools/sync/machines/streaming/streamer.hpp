@@ -1,8 +1,28 @@
 // Cuts the transactions of a log into operations, and decides which of them wait (L1, L4 and
-// R2.7 in RULES.md). Transactions go in, in the order of the log; a round of operations comes
-// out, and then its receipts go in. Transactions may be added while a round is on its way. A
-// round is planned anew after a refusal, so nothing is decided until the chain has it. Pure;
-// one thread.
+// R2.7 in RULES.md). It is to a log what the sender is to the outbox; its driver is
+// sources/stream_sender. Pure; one thread.
+//
+// A log has no place to store the id of an operation. Suppose that we crashed after the chain
+// had executed an operation, but before the database had learnt of it. The next process would
+// read the same changes again, cut them differently, and insert a row without a key twice. So
+// the position in the log is a row on the chain. Each operation moves it from A to B together
+// with the changes in between, and fails unless it is A. The driver adds that step.
+//
+// Transactions are added to a queue, in the order of the log, also while a round is on its way.
+// `next_round` cuts operations from the front of the queue, and `finish_round` takes their
+// receipts. Small transactions share an operation, and a large one goes in parts. One that must
+// wait goes to the `holder` instead, and the position passes it.
+//
+// Invariants:
+//
+// - At most one round is on its way.
+// - Nothing is decided until the chain has it. A round is planned on copies of the brake and of
+//   the open id, and the queue loses only what a receipt has confirmed.
+// - The operations that succeed are a prefix of the round, because each needs the position that
+//   the one before it has left. After a refusal, the change is marked with what is to become of
+//   it, and the rest is planned anew.
+// - Only the last operation of a round changes what is held, so the driver has only one update
+//   of tally_held to keep or drop.
 #pragma once
 
 #include "tools/sync/machines/brake.hpp"
@@ -48,16 +68,18 @@ public:
       : options_(settings), open_id_(std::move(open_id)), brake_(std::move(deletes)) {}
 
   void add(transaction whole);
-  /// Its owner has found that it need not wait. `all`: of the whole transaction.
+  /// For a transaction that is too large for memory. The owner must have found that it need not
+  /// wait, because the streamer never sees all of it. `all`: of the whole transaction.
   void add_segment(transaction segment, const summary& all);
   /// R4.3. `empty_tables`: among summary::large_losses.
   std::set<std::string> tables_to_pause(const summary& all, std::uint64_t time_ms,
                                         const std::set<std::string>& empty_tables) const;
 
-  /// If rows are held, the holder of the next round must know these. They limit that round.
+  /// The keys that the holder of the next round must know, if any rows are held. That round
+  /// then ends with the last transaction whose keys are among them.
   std::set<row_key> keys_to_look_up(const link_reader& links);
   /// Of the first transaction. A later one that has some begins a new round, so that the chain
-  /// shows the rows before it.
+  /// has all earlier changes when the owner counts the rows that are left.
   std::map<std::string, std::uint64_t> large_losses() const;
   /// Only the last operation changes what is held. `seed`: new for each round. No round may be
   /// on its way.
