@@ -9,8 +9,8 @@ namespace {
 /// A refused entry, and those that follow it until its row is deleted or has another key.
 using row_history = std::vector<stored_entry>;
 
-/// Empty if the entry has no new row. With a deferred key, other rows can have the same key for
-/// a moment, and only their values tell them apart (R6.5).
+/// Empty if the entry has no new row. With a deferred key, other rows can briefly have the same
+/// key, and only their values tell them apart (R6.5).
 result<row_history> read_history(local_database& local, const plan& planned,
                                  std::uint64_t number, const row_key& key) {
   TALLYMESH_TRY(auto found, read_entries_of_rows(local, planned, nullptr, {key}, INT64_MAX));
@@ -32,8 +32,10 @@ result<row_history> read_history(local_database& local, const plan& planned,
   return history;
 }
 
-/// Gives a row in JSON the fields of `sources`, where it has them too (R7.8). A column can have
-/// had another name.
+/// Replaces fields of a row in JSON by those of other rows. `sources`: by field, the row that
+/// has its value. A field that the row lacks stays out, because an update leaves out long
+/// values that it does not change (R7.8). A column can have had other names, so it is looked
+/// for under all.
 std::string with_fields(const table_binding& binding, const std::string& text,
                         const std::map<std::string, json::value>& sources) {
   auto row = parse_exactly(text);
@@ -52,7 +54,10 @@ std::string with_fields(const table_binding& binding, const std::string& text,
   return json::serialize(*row);
 }
 
-/// Returns whether the history had a correction.
+/// Rewrites the entries of a row so that none has the refused values. Each field that the
+/// refused entry has changed gets the last value that a later entry gives it. If the row is
+/// deleted in the end, it gets its old value instead, and a refused insert is dropped with all
+/// that follow it. Returns whether the history had a correction.
 result<bool> correct(local_database& local, const plan& planned, const row_history& history) {
   if (history.size() < 2) return false;
   const auto& sql = local.sql();
@@ -96,9 +101,10 @@ result<bool> correct(local_database& local, const plan& planned, const row_histo
 
 } // namespace
 
-/// The application goes on meanwhile. So the corrections are read first, and then each of them
-/// is among the transactions that are joined. A row of an initial load belongs to no
-/// transaction.
+/// The application goes on writing meanwhile, so the order matters. We read the corrections
+/// first, and the transactions to join after that, so that each correction is in one of them.
+/// Otherwise the chain could get a corrected value ahead of the rest of its transaction. A row
+/// of an initial load belongs to no transaction, so nothing is joined for it.
 result<std::uint64_t> take_corrections(local_database& local, const entry_decoder& decoder,
                                        const std::string& failed) {
   TALLYMESH_TRY(const auto causes,

@@ -1,7 +1,11 @@
-// Sends a refused change after the application has corrected its row. The correction waits
-// behind that change, and the chain would refuse the old value even within one operation. So
-// the transaction is joined with all that build on it, and then nobody can see the values that
-// the row had in between. They are replaced by its newest ones. One thread.
+// `retry --corrected`: sends a refused change after the application has corrected its row
+// (R1.4). One thread.
+//
+// Suppose that the chain refuses a price of -5, and the application then sets it to 5. A plain
+// retry fails again, and the correction waits behind the refused entry. To send both in one
+// operation does not help either, because the chain checks each step. So we join the refused
+// transaction with all that build on it. Nobody can see the values within one transaction, so
+// we may then rewrite the entries of that row to have only its newest values.
 #pragma once
 
 #include "tools/sync/outbox/dependents.hpp"

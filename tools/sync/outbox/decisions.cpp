@@ -106,7 +106,8 @@ result<std::uint64_t> mark_entries(local_database& local, const std::string& con
       const auto count,
       local.run(local.sql().fill("decide_entries",
                                  {{"condition", condition}, {"decision", constant(choice)}})));
-  // These could otherwise wait for the entries that wait for them (R7.2).
+  // The waiting entries become pending too. Otherwise they would still count as held, and a
+  // retried entry could wait for one that itself waits for the retried one (R7.2).
   TALLYMESH_CHECK(count > 0 ? local.execute("release_waiting") : result<void>());
   return count;
 }
@@ -128,6 +129,8 @@ result<std::uint64_t> decide_entries(local_database& local, const decision_scope
   return count + deletes;
 }
 
+/// A person keeps rows that the chain has deleted, so their tables now differ from it. This
+/// records that in the state of each such table.
 result<void> note_kept_rows(local_database& local, const sql_arguments& chosen) {
   TALLYMESH_TRY(const auto targets, local.select("tables_with_waiting_deletes", chosen));
   TALLYMESH_TRY(const auto state, local.state());
@@ -210,8 +213,8 @@ result<decided> decide(local_database& local, const entry_decoder* decoder,
     }
     return add(decide_chain_deletes(local, entries, choice));
   };
-  // The applier does not wait for us. So a snapshot makes PostgreSQL decide exactly the deletes
-  // of the chain that it has counted.
+  // The applier can add deletes to the inbox at any time, and does not wait for us. So in
+  // PostgreSQL we work in a snapshot, to decide exactly the deletes that we have counted.
   TALLYMESH_CHECK(local.transaction(mark_all, entries.chain_deletes ? "begin_load" : "begin"));
   return done;
 }
@@ -222,7 +225,8 @@ result<decided> retry_corrected(local_database& local, const entry_decoder& deco
   const auto retry = [&]() -> result<void> {
     TALLYMESH_CHECK(note_decision(local));
     TALLYMESH_TRY(const auto selected, entries_in(local, entries));
-    // The condition names operations, whose entries can be dropped meanwhile.
+    // The condition finds a transaction through its failed entries, and a correction can drop
+    // some of these. So we note the numbers first.
     TALLYMESH_TRY(const auto rows,
                   local.select("numbers_of_entries", {{"condition", selected.failed}}));
     std::vector<std::uint64_t> numbers;
@@ -278,7 +282,8 @@ result<bool> decide_version(local_database& local, const entry_decoder* decoder,
   return decide_if_failed(local, decoder, entries, choice);
 }
 
-/// If it ends halfway, the entries are only retried, and a person decides again.
+/// This takes several transactions. If it is interrupted between them, the entries are only
+/// retried with their old conditions. They then fail again, and a person decides again.
 result<bool> replace_version(local_database& local, std::uint64_t number,
                              const std::string& version, const std::string& seen_json) {
   const auto& sql = local.sql();

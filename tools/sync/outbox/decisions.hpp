@@ -1,5 +1,13 @@
-// What people decide about entries of the outbox, and about deletes in the inbox. The running
-// process carries it out. Errors are those of the database. One thread.
+// What people decide about entries of the outbox, and about deletes in the inbox. Errors are
+// those of the database. One thread.
+//
+// A command such as `tally sync discard` runs beside `tally sync run`, and sends nothing
+// itself. It only marks the entries with the decision, and makes them pending again. The
+// running process carries that out in its next round.
+//
+// More rows can come to wait while a person reads the question. So `decide` counts again in its
+// transaction, and does nothing if it would remove other numbers of rows than the person has
+// confirmed (R4.4).
 #pragma once
 
 #include "tools/sync/outbox/dependents.hpp"
@@ -62,12 +70,14 @@ result<decided> decide(local_database& local, const entry_decoder* decoder,
 /// result, `dependents` are the later transactions that go along.
 result<decided> retry_corrected(local_database& local, const entry_decoder& decoder,
                                 const selection& entries);
-/// Makes a round of the sender that has begun before it store nothing. Within a transaction,
-/// the sender waits for its end.
+/// Tells the sender that the outbox has changed under it. A round that has begun before this
+/// call stores nothing, because it has read the entries without the decision. Within a
+/// transaction, the sender waits for the end of that.
 result<void> note_decision(local_database& local);
 
-/// Names an entry as it is between two decisions. Also differs after a new set-up, when numbers
-/// are used again.
+/// The version of a failed entry, which changes with each decision about it. A decision from
+/// the console names the version that was shown, so it cannot hit a later failure. The version
+/// also differs after a new set-up, when numbers are used again.
 std::string entry_version(const std::string& attempts, const std::string& operation_id);
 
 /// Like `decide`, but only if the entry still has this version, so it is idempotent. Returns

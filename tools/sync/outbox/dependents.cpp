@@ -19,8 +19,9 @@ result<entry> entry_decoder::decode(const outbox_row& row) const {
   return change;
 }
 
-/// Gets all entries in ascending order, once in each pass. A pass looks only at its share of
-/// the keys and links, so that these fit into memory.
+/// Builds the graph of the transactions. The keys of a large outbox do not fit into memory, so
+/// it gets all entries several times, in ascending order. Each pass looks only at a share of
+/// the keys and links, chosen by their hash, and only the edges are kept between passes.
 class unfinished_transactions::reader {
 public:
   reader(unfinished_transactions& out, const plan& planned, bool knows_transactions,
@@ -36,7 +37,8 @@ public:
   void add(entry change, entry_status status, bool is_selected, bool is_on_chain) {
     namer_.name(change);
     const bool is_in_flight = status == entry_status::pending && !change.operation.empty();
-    if (is_in_flight && !change.is_split) return; // it has waited for nothing
+    // It would not have been sent if it depended on an unfinished transaction.
+    if (is_in_flight && !change.is_split) return;
     if (status == entry_status::pending && change.is_given_up()) return;
     const bool is_failed = status == entry_status::refused || status == entry_status::conflict;
     if (is_irreversible(change) && !is_failed) return;
@@ -63,6 +65,8 @@ private:
   holds::transaction_id transaction_of(const entry& change) {
     const bool is_alone = change.transaction.empty() || change.is_reversal
                           || (!plan_.is_atomic && !change.is_split) || is_irreversible(change);
+    // An entry that was sent belongs to its operation, because an application can use the name
+    // of a transaction again. Parts are the exception: they have many operations.
     const auto by = !change.operation.empty() && (!change.is_split || change.is_reversal)
                         ? grouping::operation
                     : is_alone           ? grouping::number
@@ -96,8 +100,8 @@ private:
       whole.why_not_joinable = "was written into the outbox by an application or a repair";
     else if (change.is_split && (status == entry_status::done || !change.operation.empty()))
       whole.why_not_joinable = "has begun to go in parts";
-    // Where transactions are not known, a group may have changes that have nothing to do with
-    // it.
+    // In SQLite, a group of several entries may have unrelated transactions, which nobody has
+    // agreed to lose. So there only a single entry is given up without a person.
     whole.yields = whole.yields && table != nullptr
                    && table->on_conflict == conflict_rule::chain && !adds_row
                    && !change.is_reversal && whole.sum.omitted == 0

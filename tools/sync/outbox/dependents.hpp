@@ -1,6 +1,10 @@
-// Which unfinished transactions of the outbox build on which others. A later change has the
-// values of the earlier ones in its rows, so a discard must take it too. Errors are those of
-// the database and the gateway. One thread.
+// Which unfinished transactions of the outbox build on which others. Errors are those of the
+// database and the gateway. One thread.
+//
+// Suppose that one transaction inserts an order and is refused, and a later one updates that
+// order. If a person discarded only the first, the second would be sent for a row that the
+// chain lacks. A later change has the values of the earlier ones in its rows, so a discard must
+// take it too (R1.4).
 //
 // A transaction whose sent parts cannot be taken back can only be completed. So each of its
 // failed entries counts as a transaction of its own, which a person can give up by name (R2.8).
@@ -45,8 +49,8 @@ public:
 
   /// Within a transaction. The sender carries it out.
   result<void> discard(local_database& local, const ids& transactions, decision choice) const;
-  /// Within a transaction. Makes one of them, which must include all their dependents. Errors:
-  /// also refused, if one is paused, partly sent, or not captured.
+  /// Within a transaction. Joins these transactions into one. They must include all their
+  /// dependents. Errors: also refused, if one is paused, partly sent, or not captured.
   result<void> join(local_database& local, const ids& transactions) const;
 
 private:

@@ -23,8 +23,9 @@ struct outbox_row {
 entry decode_entry(const outbox_row& stored, const table_binding* binding,
                    const contracts::contract* contract);
 
-/// For the column row_key. "-" if it has none, so that nobody reads the entry again to find
-/// one. Empty while it cannot be read yet.
+/// For the column row_key. NULL there means that the sender has not read the entry yet, so each
+/// search for a key must decode it. An entry without a key therefore gets "-". Empty, and so
+/// NULL, while its table is blocked and its key cannot be read.
 inline std::string stored_key(const entry& change) {
   return change.waits_for_table() ? "" : change.key.empty() ? "-" : change.key.to_text();
 }
@@ -38,8 +39,9 @@ result<bool> knows_operation(local_database& local, const std::string& id,
                              std::uint64_t height);
 
 using unsent_rows = std::map<row_key, applying::local_row::outbox>;
-/// Which of these rows, of tables that receive, have captured changes that the chain did not
-/// have after the block `at`. If the outbox is too long to tell, all of them count as created.
+/// E3: which of these rows, of tables that receive, have captured changes that the chain did
+/// not have after the block `at`. The applier must not overwrite those. If the outbox is too
+/// long to tell, all of them count as created.
 result<unsent_rows> unsent_among(local_database& local, const plan& planned, std::uint64_t at,
                                  const std::set<row_key>& keys);
 /// Calls `visit` with those of these changes that have added a row to the table.

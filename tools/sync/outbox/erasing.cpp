@@ -68,7 +68,9 @@ bool may_have_taken_effect(const stored_entry& row) {
   return is_unsent(row) ? !row.change.operation.empty() : row.reason == "outcome_unknown";
 }
 
-/// Not so if it has failed with its transaction, or if only a person can tell (E5).
+/// Whether this entry is the cause of a failure, so that its transaction can succeed without
+/// it. Not so if it has only failed with its transaction, or if nobody knows whether it has
+/// taken effect (E5).
 bool has_failed_by_itself(const stored_entry& row) {
   return (row.status == entry_status::refused || row.status == entry_status::conflict)
          && row.reason != "transaction" && !may_have_taken_effect(row);
@@ -106,7 +108,7 @@ read_entries_of_rows(local_database& local, const plan& planned,
 
 namespace {
 
-/// With its whole transaction.
+/// Retries the entry with its whole transaction.
 result<void> retry(local_database& local, const stored_entry& row) {
   const auto& sql = local.sql();
   const auto transaction =
@@ -164,7 +166,8 @@ result<bool> remove_fields(local_database& local, const plan& planned, const sto
   const auto text = [&](const std::string& content) {
     return sql.parameter(text_or_null(sql.portable(content)));
   };
-  // The links are digests of values.
+  // A link is a digest of values, so it could reveal an erased one. We derive the links again
+  // from what is left.
   const auto links =
       is_unsent(row) ? link_ids() : decode_entry(stored, binding, nullptr).provides;
   TALLYMESH_CHECK(local.execute(
@@ -181,8 +184,10 @@ result<bool> remove_fields(local_database& local, const plan& planned, const sto
   return true;
 }
 
-/// Walks along the entries of one row. These have the order of its changes, because each has
-/// locked it.
+/// Walks along the entries of one row, and purges them. They have the order of its changes,
+/// because each change has locked the row. When the row gets another key, the walk goes on with
+/// the entries of that key. It ends when another row has taken the key, or at an entry that may
+/// be on its way to the chain. `erased_row` records how far it has come.
 class row_follower {
 public:
   row_follower(local_database& local, const plan& planned, contract_ptr contract,
@@ -226,8 +231,9 @@ private:
       trail_.state = finding::unsettled;
       return {};
     }
-    // An application's own entry does not tell which row it means. A new store can be meant for
-    // a new one.
+    // An entry that an application has written itself has only a key, so it does not tell which
+    // row it means. If it is still unsent and the whole row is erased, it can be meant for a
+    // new row, and stays.
     if (!is_of_table)
       return row_.is_whole() && is_unsent(stored) ? result<void>() : purge(stored);
     if (change.adds_row() && change.key == row_.local_key) return take_arrival(stored);
@@ -267,15 +273,18 @@ private:
     }
     row_.stage = erasure_stage::replaced;
     if (unsent_delete_ == nullptr || knows_transactions || row_.is_whole()) return {};
-    // In one transaction with the delete, the chain would take it for the anonymised row.
+    // This is a new row, but SQLite's entries may be sent in one transaction with the delete.
+    // The chain would then take it for the anonymised row, so we begin another transaction.
     trail_.has_changed_entries = true;
     return local_.execute("begin_another_transaction",
                           {{"number", change.number},
                            {"transaction", local_.sql().text(stored.stored.transaction)}});
   }
 
-  /// The chain keeps an anonymised row only if it gets no delete, so the two become an update.
-  /// If the delete is sent already, a new row cannot lack a field that its table requires.
+  /// The application has deleted an anonymised row and inserted it again. The chain would lose
+  /// that row with the delete, so the two entries become one update, without the erased fields.
+  /// If the delete is sent already, only the insert is left. That cannot go without a field
+  /// that its table requires, so it is then discarded, and the table becomes unverified.
   result<void> join_with_delete(const stored_entry& insert) {
     trail_.has_changed_entries = true;
     const auto is_required = [&](const std::string& name) {
@@ -296,7 +305,8 @@ private:
     return local_.execute("release_waiting");
   }
 
-  /// R1.5: the application's own row stays if a person has only given up sending it.
+  /// R1.5. The application can have inserted a row of its own under this key, and a person can
+  /// have discarded that entry. The local row is then not the erased one, and must stay.
   result<void> look_for_discarded_insert() {
     if (row_.last_entry > 0 || row_.stage != erasure_stage::open || !row_.is_whole()) return {};
     TALLYMESH_TRY(const bool is_inserted,
@@ -307,7 +317,9 @@ private:
     return {};
   }
 
-  /// Empty if it has no erased value. Of a whole row, the personal fields tell it from others.
+  /// A digest of the row's erased values, by which we know it again if it is deleted and
+  /// inserted. If the table declares personal fields, only these count. Empty if the row has no
+  /// such value.
   std::string digest_of(const row_image& image) const {
     auto values = row_.erased_values(*binding_, image.values);
     if (!binding_->declared->personal.empty())

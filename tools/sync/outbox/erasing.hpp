@@ -1,5 +1,11 @@
 // Follows an erased row through tally_outbox, and takes its values out of the entries (R4.2,
 // R4.7). Errors are those of the database. The sender's thread, between two rounds.
+//
+// An order names the row by its key on the chain, but the application can be ahead of the
+// chain. Suppose that it has changed the key from 1 to 2, and has inserted another customer as
+// 1, and that neither change is sent yet. To erase key 1 would destroy the wrong row, and the
+// erased values would live on under key 2. So we go through the unsent entries in their order,
+// to learn where the row is now and which entries are its own.
 #pragma once
 
 #include "tools/sync/erasure/erased_rows.hpp"

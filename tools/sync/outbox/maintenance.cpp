@@ -12,8 +12,9 @@ namespace {
 constexpr std::uint64_t day_ms = 86'400'000;
 const std::string empty_mark = " empty";
 
-/// The operation of the newest such change that this account has made above a height. Empty if
-/// there is none among the first thousands that the node can read now.
+/// Among the changes of the table that this account has made above a height, finds the newest
+/// that satisfies `is_such`, and returns its operation. Empty if there is none among the first
+/// thousands that the node can read now.
 result<std::string>
 newest_own_change(chain_view& chain, const std::string& table, std::uint64_t above,
                   const std::function<result<bool>(const api::row_change&)>& is_such) {
@@ -42,6 +43,9 @@ std::string fingerprint_text(const table_binding& binding) {
   return binding.fingerprint() + (binding.table.is_empty ? empty_mark : "");
 }
 
+/// Sets the outbox and all cursors back to the last block that a recovery has kept. If the
+/// database has applied later blocks, it can have the last copy of their rows, which
+/// `keeps_lost_rows` records (R4.5).
 result<void> rewind(local_database& local, const client::session& session,
                     const api::recovery& recovered) {
   const auto height = recovered.kept_height;
@@ -106,7 +110,9 @@ result<lost_operations> find_restore(local_database& local, chain_view& chain,
     if (!table.sends()) continue;
     const auto is_lost = [&](const api::row_change& change) -> result<bool> {
       const auto created_ms = created_ms_of(change.operation, state.instance);
-      // The outbox no longer has old entries. If it is empty, it has no height either.
+      // An operation that the outbox lacks may only have been removed as old. Normally the
+      // search ends at the newest height in the outbox, before it reaches those. An empty
+      // outbox has no height, so there the age of the operation must tell.
       if (!created_ms || (known_height == 0 && *created_ms + keep_days * day_ms <= now_ms))
         return false;
       TALLYMESH_TRY(const bool is_known,
@@ -140,6 +146,8 @@ std::vector<std::string> bypassed_tables(const sync_state& state, const plan& pl
     if (binding.settings.is_mirror()) continue;
     const auto& known = state.table(binding.settings.local).verified.fingerprint;
     const auto now = fingerprint_text(binding);
+    // Where a TRUNCATE fires no trigger, the fingerprint also says whether the table is empty.
+    // To become empty is suspect, but to get the first rows is not.
     if (!known.empty() && known != now && known != now + empty_mark)
       names.push_back(binding.settings.local);
   }
@@ -169,7 +177,8 @@ result<void> remove_old_entries(local_database& local, const plan& planned, std:
                                     ? state.local_height.value_or(0)
                                     : INT64_MAX;
   const auto height = std::min(applied + 1, settled_height);
-  // The parts that were sent hold their rows, and may have to be taken back.
+  // While a split transaction is open, its sent parts must stay. They hold their rows, and a
+  // discard builds their reversals from them.
   TALLYMESH_TRY(const bool has_parts, local.exists("has_split_transactions"));
   const std::string removable = has_parts ? "is_split = 0" : "true";
   TALLYMESH_TRY(const auto last,

@@ -19,7 +19,8 @@ std::string split_transactions::is_part_of(const end_mark& mark) const {
                                           {"last", mark.last_part}});
 }
 
-/// Partners already wait for one that has started, and it depends on no earlier one any more.
+/// A transaction that has started goes before those that have committed earlier. Partners
+/// already wait for it, and it was found to depend on none of them before it started.
 result<std::optional<end_mark>> split_transactions::next() {
   TALLYMESH_TRY(auto all, marks());
   std::stable_partition(all.begin(), all.end(), [](const end_mark& mark) {
@@ -81,7 +82,9 @@ result<std::set<std::string>> split_transactions::irreversible() {
   return found;
 }
 
-/// The sender has named the group after its first entry, and has seen only its window.
+/// SQLite: writes the name of the transaction into all its entries, so that SQL can find them.
+/// The sender has named it after its first entry, but has seen only those in its window. So we
+/// follow the counter to its end; see transaction_namer.
 result<void> split_transactions::name_counted_entries(const entry& first) {
   transaction_namer namer;
   std::uint64_t last = first.number;

@@ -1,7 +1,14 @@
 // R2.8: a transaction that is too large for one operation goes in parts, and an end mark
-// follows them. The mark is an entry of the outbox, so it is sent exactly once like any other.
-// Until then, it records how far its transaction has come. Errors are those of the database.
-// The sender's thread.
+// follows them. Errors are those of the database. The sender's thread.
+//
+// Partners keep the parts back until the mark arrives, so that their readers never see half of
+// the transaction. If the mark were only in memory, a crash after the last part would lose it,
+// and partners would wait until the deadline. So the mark is an entry of the outbox, and is
+// sent exactly once like any other.
+//
+// The mark has the status `ending` while parts lack their outcome, and meanwhile records the
+// `split_stage` of its transaction. Then it is *released*: it becomes pending, or is discarded
+// if the transaction has never started.
 #pragma once
 
 #include "tools/sync/local_database.hpp"
@@ -40,11 +47,11 @@ public:
   /// parts, also those that the sender has not read.
   result<void> split(const entry& first);
   result<void> set_stage(const end_mark& mark, sending::split_stage stage);
-  /// Looks at the transactions whose parts all have their outcome, or are postponed. It lets
-  /// those go again. If some were discarded, it takes the others back; else it releases the
-  /// mark. Returns whether there was one.
+  /// Moves each transaction on whose parts all have their outcome or are postponed. If there
+  /// are postponed parts, they go again. Otherwise, if some parts were discarded, it takes the
+  /// others back. Otherwise it releases the mark. Returns whether there was such a transaction.
   result<bool> finish();
-  /// When a mark may have got its outcome.
+  /// Drops the cached marks. Call it when one may have got its outcome.
   void forget() { marks_.reset(); }
 
 private:

@@ -41,7 +41,8 @@ public:
 
   result<void> maintain() override {
     TALLYMESH_CHECK(sender_.look_for_truncates());
-    // A comparison needs the entries above the height that it has just chosen.
+    // A comparison chooses a height, and then needs the entries above it, to tell unsent
+    // changes from differences. So we remove only entries that were finished 30 seconds ago.
     if (const auto now = std::chrono::steady_clock::now(); now >= next_settling_) {
       next_settling_ = now + std::chrono::seconds(30);
       settled_height_ = newest_height_;
@@ -56,7 +57,8 @@ private:
   local_database& local_;
   chain_view& chain_;
   sender_driver sender_;
-  std::uint64_t newest_height_, settled_height_ = 0; ///< of the outbox, at the last two looks
+  /// The newest height in the outbox when we last read it, and the time before.
+  std::uint64_t newest_height_, settled_height_ = 0;
   std::chrono::steady_clock::time_point next_settling_;
 };
 
@@ -67,6 +69,8 @@ result<std::unique_ptr<source>> open_outbox(const settings& file, const plan& pl
   TALLYMESH_CHECK(local.run_all(local.sql().record_numbering()));
   TALLYMESH_CHECK(notice_restore(local, chain, planned, file.keep_days));
   TALLYMESH_CHECK(local.execute("release_waiting"));
+  // This also creates the row of the last decision. Without it, the driver would take the
+  // outbox for one in which nothing is stuck.
   TALLYMESH_CHECK(note_decision(local));
   TALLYMESH_TRY(const auto state, local.state());
   TALLYMESH_TRY(const auto newest_height, local.number("newest_finished_height"));

@@ -34,7 +34,8 @@ cell_row outbox_cells(const dialect& sql, const sending::entry_update& update) {
   const bool holds_others =
       change.is_split
       || (update.status > entry_status::loading && update.status < entry_status::done);
-  // R4.6: a decision lasts until the entry has an outcome of its own.
+  // R4.6: `chain_row` also keeps the values that a person has seen and agreed to replace. They
+  // must stay there until the entry has an outcome of its own.
   const auto& on_chain =
       update.reason.empty() || update.reason == "transaction" ? change.seen : update.on_chain;
   return {number_cell(change.number),
@@ -85,6 +86,9 @@ sender_driver::answer sender_driver::carry_out(const sending::end_round& end) {
   return std::nullopt;
 }
 
+/// Reads the window, and all that the sender must know about it. Two steps can rewrite entries:
+/// the purge of erased values, and the folding of a REPLACE. What we have read is then out of
+/// date, so the round ends without an answer, and the next one reads again.
 sender_driver::answer sender_driver::carry_out(const sending::read_window& request) {
   sending::window_read window{.brake = brake_};
   TALLYMESH_CHECK(read_turn(window, request));
@@ -110,8 +114,9 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
   return window;
 }
 
-/// R4.8: the chain cannot tell an erased row that is deleted and inserted again from a new one.
-/// So the orders are read before each round. Returns whether entries have changed.
+/// R4.8: takes the values of erased rows out of the entries before they are sent. We cannot
+/// leave that to the chain, which takes an erased row that is deleted and inserted again for a
+/// new one. So the orders are read before each round. Returns whether entries have changed.
 result<bool> sender_driver::purge_erased_values(const std::vector<entry>& entries) {
   anonymised_.clear();
   erased_rows orders(plan_, local_, chain_);
@@ -174,8 +179,13 @@ result<void> sender_driver::read_entries(sending::window_read& window,
   return check_definitions(rows);
 }
 
-/// The plan can be some seconds old, but a definition is committed before the changes that
-/// follow it. So we look after the entries were read. Errors: also expired.
+/// R3.1, R6.1. A migration can give the name of a shared column to a private one, and triggers
+/// that capture by name then copy private values. The plan can be some seconds old, and would
+/// not show that. But a definition is committed before the changes that follow it. So if the
+/// catalog is unchanged after we have read the entries, they fit the plan.
+///
+/// It also makes a table unverified if an entry shows that the capture has missed something.
+/// Errors: also expired.
 result<void> sender_driver::check_definitions(std::span<const outbox_row> rows) {
   const bool is_by_name = local_.sql().traits.captures_by_name;
   const bool has_column_ids = local_.sql().traits.product == database::product::postgresql;
@@ -195,7 +205,7 @@ result<void> sender_driver::check_definitions(std::span<const outbox_row> rows) 
       suspected[binding] = "a partition with new rows has gone";
     if (is_by_name && image.find('"' + incomplete_mark + '"') != image.npos)
       suspected[binding] = "its triggers have missed a column";
-    // R3.1
+    // R3.1: PostgreSQL's triggers find their columns by id, so they need no check for that.
     if (suspected.contains(binding)
         || (!has_column_ids && seen.insert(binding).second && binding->can_expose_columns()))
       checked.insert(binding);
@@ -209,7 +219,13 @@ result<void> sender_driver::check_definitions(std::span<const outbox_row> rows) 
   return {};
 }
 
-/// End marks come first, because partners wait for them. See the sender for the rest.
+/// Chooses what the window has while split transactions are open (R2.8), and reads it:
+///
+/// - A released end mark comes first, because partners wait for it.
+/// - If the next split transaction has not started, the ordinary entries are read, with its
+///   last part as the barrier. The sender asks to pass that when nothing is left before it.
+/// - Otherwise its parts are read. That is also so if it is stuck, so that its remaining parts
+///   get held or paused too.
 result<void> sender_driver::read_turn(sending::window_read& window,
                                       const sending::read_window& request) {
   split_.reset();
@@ -239,7 +255,9 @@ result<void> sender_driver::read_turn(sending::window_read& window,
   return read_entries(window, parts, request);
 }
 
-/// What the parts outside of the window add to the judgement.
+/// A split transaction is judged as a whole before its first part is sent, but the window has
+/// only some parts. This adds what all of them show: whether one is behind a held transaction
+/// or in a blocked table, and how many rows the tables gain and lose.
 result<void> sender_driver::sum_up(sending::split_transaction& whole) {
   if (whole.stage == sending::split_stage::started || whole.is_paused) return {};
   if (!whole.is_blocked && last_decision_) {
@@ -264,6 +282,8 @@ result<void> sender_driver::sum_up(sending::split_transaction& whole) {
   return {};
 }
 
+/// Whether any part of the split transaction depends on an earlier one that is held. It reads
+/// the parts page by page.
 result<bool> sender_driver::is_behind_held() {
   for (std::uint64_t after = 0;;) {
     sending::window_read page;
@@ -281,7 +301,10 @@ result<bool> sender_driver::is_behind_held() {
   }
 }
 
-/// R7.8: these send whole rows. What no other entry shows has not changed since.
+/// R7.8. The entry of an update leaves out long values that it does not change, but an
+/// overwrite must send the whole row. We take the missing values from the other entries of the
+/// row. A value that none of them has was not changed by them, so the table has it. Anonymised
+/// fields stay out, although the table can still have their values.
 result<void> sender_driver::complete_overwrites(sending::window_read& window) {
   unit entries;
   for (auto& change : window.entries)
@@ -305,6 +328,8 @@ result<void> sender_driver::complete_overwrites(sending::window_read& window) {
   return {};
 }
 
+/// Fills `unfinished`: the operations and transactions of the window that have more entries
+/// after its end.
 result<void> sender_driver::look_behind(sending::window_read& window, entry_status status) {
   std::set<std::string> names;
   for (const auto& change : window.entries)
@@ -380,7 +405,8 @@ result<std::vector<held_change>> sender_driver::find_held(const std::vector<entr
   return held;
 }
 
-/// Within a transaction. The earlier entry may have been paused meanwhile.
+/// R7.9: turns the delete and the insert of each REPLACE into one update, so that counters send
+/// their difference. Within a transaction. A pair stays if its delete was paused meanwhile.
 result<void>
 sender_driver::fold(const std::vector<std::pair<std::uint64_t, std::uint64_t>>& replaced) {
   for (const auto& [earlier, later] : replaced) {
@@ -393,6 +419,8 @@ sender_driver::fold(const std::vector<std::pair<std::uint64_t, std::uint64_t>>& 
   return {};
 }
 
+/// The node's answer to a dry run is not always enough. It may refuse the dry run, and it does
+/// not say whether a deleted row was erased. In both cases we read the row.
 sender_driver::answer sender_driver::carry_out(const sending::inspect_chain& request) {
   sending::chain_inspected found;
 
@@ -437,8 +465,11 @@ sender_driver::answer sender_driver::carry_out(const sending::inspect_chain& req
   return found;
 }
 
-/// Only others have added to a row if this account has not changed it since its creation, and
-/// it has not arrived in the local table.
+/// R7.9: whether the counters of the chain's row can already include what our insert gives
+/// them. If only other writers have had the row, we must add to their sums. If this database
+/// has had it, the application is inserting the whole sum again, and adding would count it
+/// twice. It has had the row if this account has changed it since its creation, or the applier
+/// has written it to the local table.
 result<chain_row::origin> sender_driver::origin_of_counters(const row_key& key) {
   constexpr std::size_t max_changes = 20'000;
   using enum chain_row::origin;
@@ -456,14 +487,15 @@ result<chain_row::origin> sender_driver::origin_of_counters(const row_key& key) 
       }));
   const auto* binding = plan_.receiver_of(key.table);
   if (found != only_others || binding == nullptr || !binding->settings.sends()) return found;
-  // In this order, because the applier holds the row in the inbox as it moves its height.
+  // The height is read before the inbox. The applier puts a row into the inbox in the
+  // transaction that moves its height, so in the other order we could miss both.
   TALLYMESH_TRY(const auto state, local_.state());
   if (created_at > state.local_height.value_or(0)) return only_others;
   TALLYMESH_TRY(
       const auto held,
       local_.select("inbox_rows_of_keys", {{"keys", local_.sql().key_list(std::set{key})}}));
   const bool is_on_its_way = std::ranges::any_of(held, [&](const text_row& row) {
-    // Only an insert changes the key.
+    // The inbox has an insert of the row if the key is among its changed fields.
     return words_in(row["fields"]).contains(binding->rules.key.front());
   });
   return is_on_its_way ? only_others : also_here;
@@ -503,6 +535,9 @@ result<chain_row> sender_driver::newest_row(const row_key& key,
   return row;
 }
 
+/// Sends the operations in one request, and waits up to five seconds for their blocks. An
+/// operation that could take effect a second time is not sent (E5, E6). It gets its old receipt
+/// if the node has one, and otherwise waits for a person.
 sender_driver::answer sender_driver::carry_out(const sending::submit& request) {
   const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
   sending::receipts_received received;
@@ -542,8 +577,9 @@ sender_driver::answer sender_driver::carry_out(const sending::submit& request) {
   return received;
 }
 
-/// E6: whether the chain can have these changes under another id. Under the same one, sending
-/// is idempotent.
+/// E6. A restored database has entries as pending that were sent after its backup. If the chain
+/// knows the id of this operation, sending it again does no harm. But they can have gone under
+/// another id, as in a merged operation. Returns whether the history of their rows allows that.
 result<bool> sender_driver::may_repeat(const unit& entries) {
   if (std::ranges::none_of(entries, &entry::is_in_doubt)) return false;
   const auto known = chain_.node.operation_status(entries.front()->operation);
@@ -557,8 +593,8 @@ result<bool> sender_driver::may_repeat(const unit& entries) {
   return false;
 }
 
-/// Whether this outbox has changed the row since the entry was captured, and has no trace of
-/// it.
+/// Whether the chain has a change of this row that came from our outbox after the entry was
+/// captured, and whose operation the outbox does not know.
 result<bool> sender_driver::has_lost_change(const entry& change, const row_key& key) {
   TALLYMESH_TRY(const auto* declared, chain_.table(key.table));
   std::map<std::string, std::uint64_t> operations; // with their heights
@@ -578,7 +614,9 @@ result<bool> sender_driver::has_lost_change(const entry& change, const row_key& 
   return false;
 }
 
-/// E5. The outbox does not say when an entry was first sent, only when it was created.
+/// E5: whether the operation may have been sent so long ago that the chain has forgotten its
+/// id. The outbox does not say when an entry was first sent, so we assume the worst: when it
+/// was created. Only if this process has sent it first do we know better.
 bool sender_driver::may_be_forgotten(const sending::submit::operation& sent,
                                      std::uint64_t now_ms) const {
   const auto& first = *sent.entries.front();
@@ -601,7 +639,8 @@ result<sending::receipt> sender_driver::receipt_in(api::result_line response,
                                                    const sending::submit::operation& sent) {
   if (const auto* refused = std::get_if<api::refused_line>(&response);
       sent.is_resent && refused && refused->code != "conflict") {
-    // Contract or rights may have changed since it was executed.
+    // The gateway can refuse an operation that was executed earlier, if contract or rights have
+    // changed since. Then the first receipt counts.
     auto earlier = chain_.node.operation_status(sent.entries.front()->operation);
     if (!earlier && !is_absent_or_forbidden(earlier.error())) return earlier.error();
     if (earlier) std::visit([&](auto& status) { response = std::move(status); }, *earlier);
@@ -614,9 +653,12 @@ result<sending::receipt> sender_driver::receipt_in(api::result_line response,
   return receipt;
 }
 
-/// A person can decide while a round runs. The round may then have missed entries that were
-/// neither stuck nor in its window when it looked, or would hold entries that nothing releases
-/// again. So it stores nothing, and ends. That is safe wherever a failure would be.
+/// A person can decide while a round runs, which makes stuck entries pending. Suppose that this
+/// happens after the window was read, but before the held entries were. The round has then seen
+/// them in neither, and would let later changes overtake them. If it happens after both, the
+/// round would hold entries behind one that no longer waits, and nothing would release them. So
+/// a round that finds a new decision stores nothing, and ends. That is as safe as a crash at
+/// this point.
 sender_driver::answer sender_driver::carry_out(const sending::persist& request) {
   refused_rows_.insert(request.anonymised.begin(), request.anonymised.end());
   TALLYMESH_CHECK(local_.transaction([&]() -> result<void> {
@@ -630,6 +672,7 @@ sender_driver::answer sender_driver::carry_out(const sending::persist& request) 
   return std::nullopt;
 }
 
+/// Within a transaction.
 result<void> sender_driver::store(const sending::persist& request) {
   static const std::string columns[] = {
       "number",    "status",         "reason",       "detail",  "height",
@@ -637,7 +680,7 @@ result<void> sender_driver::store(const sending::persist& request) {
       "old_key",   "attempts",       "is_judged",    "links"};
   const auto& sql = local_.sql();
   std::vector<cell_row> rows;
-  // Most entries end like this, and then need less work.
+  // Most entries are simply done. These need only one statement for each height.
   std::map<std::uint64_t, std::vector<std::uint64_t>> executed_at;
   std::vector<std::uint64_t> erased;
   std::set<const captured_table*> discarded, loaded_late, doubled;
@@ -667,8 +710,10 @@ result<void> sender_driver::store(const sending::persist& request) {
   }
   if (request.stage) TALLYMESH_CHECK(splits_.set_stage(*split_, *request.stage));
   TALLYMESH_CHECK(local_.append_to_inbox(request.inbox));
-  // The rows of the sent parts come back only with their reversals. So that local readers see
-  // no half of the transaction, the other rows wait for its end too.
+  // A split transaction is discarded after some of its parts were sent. The rows of the unsent
+  // parts could be restored now, but those of the sent parts come back only with their
+  // reversals. Local readers must not see half of that, so the inbox holds the former until the
+  // transaction has ended.
   if (const auto given_up = std::ranges::find_if(
           request.inbox, [](const row_change& change) { return !change.transaction.empty(); });
       given_up != request.inbox.end() && split_
@@ -680,15 +725,17 @@ result<void> sender_driver::store(const sending::persist& request) {
     TALLYMESH_CHECK(local_.append_to_inbox({&open, 1}));
   }
   for (const auto& binding : plan_.tables) {
-    // The applier notices this for the others.
+    // A discarded change stays in the local table, which then differs from the chain. Where the
+    // table receives and has a key, the applier takes it back, or notices that it cannot.
     if ((!binding.receives || binding.rules.is_keyless) && discarded.contains(&binding.rules))
       TALLYMESH_CHECK(local_.suspect(binding.settings.local, "changes of it were discarded"));
-    // A change that ran beside the load can have a lower number, and has then not waited for
-    // it.
+    // A row of the load was held, and is sent only now. A change that ran beside the load can
+    // have a lower number, and has then not waited for that row.
     if (loaded_late.contains(&binding.rules))
       TALLYMESH_CHECK(
           local_.suspect(binding.settings.local, "rows of its initial load were sent later"));
-    // R6.5: only a condition tells apart two rows with one key, if they are in different parts.
+    // R6.5: if two rows with one key are in different parts, only their conditions tell them
+    // apart, and an overwrite has none.
     if (doubled.contains(&binding.rules))
       TALLYMESH_CHECK(
           local_.suspect(binding.settings.local,
@@ -704,6 +751,8 @@ result<void> sender_driver::store(const sending::persist& request) {
   return yield_to_chain(request);
 }
 
+/// R1.4: for on_conflict = "chain", discards the transactions that have just got a conflict,
+/// where no person must be asked.
 result<void> sender_driver::yield_to_chain(const sending::persist& request) {
   std::set<std::string> operations;
   for (const auto& update : request.updates)

@@ -1,5 +1,18 @@
-// Carries out the effects of the sender, with the database and the gateway. A round can be
-// interrupted anywhere. Only the holder of the database's lock may use it. One thread.
+// Carries out the effects of the sender (machines/sending/sender.hpp), with the database and
+// the gateway. Only the holder of the database's lock may use it. One thread.
+//
+// `round` gives the sender an event, carries out its effects, and gives it the answer, until
+// the round ends. It can be interrupted anywhere: each `persist` is one transaction, and the
+// next round begins with what the outbox has.
+//
+// The sender sees only its window. So the driver also finds out what the rest of the outbox
+// means for it: which transactions go on behind the window, which held entries concern it, and
+// what a split transaction does as a whole.
+//
+// It also decides when an id no longer protects us. Suppose that an operation was executed, but
+// its receipt was lost, and the process then stayed off for six weeks. The chain has forgotten
+// the id, and would execute the operation again. So an operation that old is only looked up
+// (E5). The entries of a restored database are checked in a similar way (E6).
 #pragma once
 
 #include "tools/sync/machines/sending/sender.hpp"

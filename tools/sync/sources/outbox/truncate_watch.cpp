@@ -64,7 +64,8 @@ result<void> truncate_watch::check(watched_table& table) {
   TALLYMESH_TRY(const auto rows, local_.select("read_first_row", binding.arguments(sql)));
   const auto key = rows.empty() ? "" : binding.read(rows.front()["row_json"]).key.hex;
   if (former) {
-    // Only a row from before shows that no TRUNCATE has followed the delete of the witness.
+    // The witness is gone. A delete explains that, but a TRUNCATE can have followed it. We can
+    // rule that out only if the next witness is a row that was not inserted since.
     TALLYMESH_TRY(const bool is_deleted, was_deleted(table));
     TALLYMESH_TRY(const bool is_new,
                   key.empty() ? true : is_captured(table, key, [](const entry& change) {
