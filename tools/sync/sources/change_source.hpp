@@ -82,10 +82,13 @@ public:
   };
   /// Whether it has tables to load, or to repair.
   virtual bool needs_repair() const { return false; }
-  /// Nothing until it has yielded all transactions before the rows that it can show. Then it
-  /// yields none until `end_repair`.
+  /// A repair must read the rows exactly at the position that the stream has reached. Newer
+  /// rows would send later transactions in part, and older ones would take changes back. So
+  /// this returns nothing until the source has yielded all transactions before the rows that it
+  /// can show. Then it yields none until `end_repair`.
   virtual result<std::optional<repair_point>> prepare_repair() = 0;
-  /// For those of the keys that have a row, a store of it as of an update.
+  /// For each of the keys that has a row in the database, a store of that row, in the form that
+  /// an update would have.
   virtual result<std::map<row_key, streaming::logged_change>>
   read_held(const table_binding& binding, const streaming::held_rows& rows) = 0;
   /// All rows of the table, in pages. Those that are held may be left out.

@@ -10,7 +10,7 @@ using streaming::logged_change;
 
 constexpr std::size_t value_overhead_bytes = 10;
 
-/// About that of their encoding in a set.
+/// About how many bytes the values take as a row of a set, in an operation.
 std::size_t size_in_set(const table_binding& binding, const value_map& values) {
   constexpr std::size_t row_bytes = 24, ciphertext_bytes = 112;
   auto size = row_bytes + ciphertext_bytes * binding.declared->encrypted.size();

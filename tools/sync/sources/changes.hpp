@@ -6,14 +6,15 @@
 
 namespace tallymesh::tally::sync {
 
-/// The whole row, which may replace an erased one only if `is_insert` (L7).
+/// A store of the row. Only an insert may take the key of an erased row (L7), so an update gets
+/// a condition: "not_erased", or "present" if it lacks values and so cannot create the row.
 streaming::logged_change store_of(const table_binding& binding, row_image row, bool is_insert);
 streaming::logged_change delete_of(const table_binding& binding, const row_key& key,
                                    const value_map& row);
 /// The row of `store` comes from this key.
 streaming::logged_change as_rekey(const table_binding& binding, streaming::logged_change store,
                                   const row_key& old_key);
-/// L2: the log does not say which rows have changed.
+/// L2: for when the log does not say which rows have changed. Only a repair can send it.
 streaming::logged_change change_of_all_rows(const table_binding& binding, bool is_truncate);
 
 /// `planned` must outlive it.

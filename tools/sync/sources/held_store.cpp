@@ -217,7 +217,8 @@ result<void> held_store::insert(const held_rows& rows, const std::string& stage,
       500);
 }
 
-/// Groups are merged at once. If the operation fails, the same transaction is held again.
+/// The merging of groups is not staged, but takes effect at once. That does no harm: if the
+/// operation fails, the same transaction is held again, and merges the same groups.
 result<std::string> held_store::stage(const streaming::held_update& update,
                                       std::uint64_t operation, std::uint64_t height) {
   const auto& sql = ours_.sql();
@@ -329,7 +330,8 @@ result<void> held_store::add_compared(const std::set<row_key>& keys) {
   return ours_.set_state({{state_key::held_number, std::to_string(stored.last_number)}});
 }
 
-/// A detail can quote a value, so the next repair judges the row anew.
+/// The detail of a refusal can quote an erased value. So a refused row also loses its detail
+/// and becomes waiting, and the next repair judges it anew.
 result<void> held_store::purge(const erased_row& order, chain_view& chain) {
   const auto* binding = plan_.of_local(order.local_table);
   if (binding == nullptr || !binding->sends_by_log) return {};
@@ -404,10 +406,13 @@ result<void> held_store::mark_in_doubt(const row_key& key, std::uint64_t height)
                         {"height", height}});
 }
 
-/// The chain says where the row was at our position, and the held rows continue its way. One
-/// that is marked as erased remembers its key on the chain. That key can have had several
-/// erased rows, and the order means the first that was marked after it. Any other held row
-/// remembers its origin.
+/// The chain says where the row was at our position, and the held changes can have moved it on.
+/// We look in three places:
+///
+/// - Held rows that are marked as erased, which remember their key on the chain. That key can
+///   have had several erased rows, and the order means the first that was marked after it.
+/// - Other held rows, which remember their origin.
+/// - What is held under the key itself: another row can have taken it, or the row is deleted.
 result<row_trail> held_store::follow(erased_row& row, whereabouts where) {
   using finding = row_trail::finding;
   const auto& sql = ours_.sql();

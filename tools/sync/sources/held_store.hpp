@@ -1,7 +1,20 @@
-// The table tally_held (L4, L6). It must change together with the position on the chain, so an
-// update is staged before its operation is sent, and kept or dropped when the outcome is known.
-// The position has a digest of all updates, which also shows whether this table belongs to it.
-// Errors are those of the database that has our tables. One thread.
+// The table tally_held, which has the rows of the transactions that wait in a log (L4, L6);
+// machines/streaming/held_rows.hpp says what they mean. Errors are those of the database that
+// has our tables. One thread.
+//
+// The table must change together with the position on the chain, but the two share no
+// transaction. Suppose that the position passed a refused transaction, and we crashed before we
+// had stored its rows. Nothing would ever send them. To store them first is not enough either:
+// if the operation fails, the transaction is read again, and would be added to them twice. So
+// an update has two steps:
+//
+//   stage         Before the operation is sent, new rows are written as 'added', and those
+//                 that are to go are marked as 'removed'.
+//   keep or drop  When the outcome is known, the marks take effect or are taken back.
+//
+// The operation writes a digest of all updates into the position. So after a crash, the digest
+// on the chain tells whether to keep or drop what is staged. If it is neither the stored nor
+// the staged one, this table belongs to another position: its file is old, or of another host.
 #pragma once
 
 #include "tools/sync/erasure/erased_rows.hpp"
@@ -52,9 +65,11 @@ public:
   /// position until an update is kept.
   result<void> start_over(bool has_lost_rows);
 
-  /// L6: a table becomes unverified because of what the log lacks. Call it before the position
-  /// passes the cause. The position then shows that an older state does not know of it.
-  /// `seen_ms`: stream_position::suspected_ms, if the clock of another host may be ahead.
+  /// L6: makes a table unverified because of something that the log lacks. Only our state
+  /// records that, so an old copy of the state would call the table verified. Therefore the
+  /// time also goes into the position, and a start with an older time makes all tables
+  /// unverified. Call it before the position passes the cause. `seen_ms`:
+  /// stream_position::suspected_ms, if the clock of another host may be ahead.
   result<void> suspect(const std::string& table, const std::string& cause,
                        std::uint64_t seen_ms = 0);
 
@@ -69,12 +84,14 @@ public:
   /// L7: removes the values of a row that the chain has erased or anonymised. Nothing may be
   /// staged.
   result<void> purge(const erased_row& order, chain_view& chain);
-  /// R4.9: whether held changes of its table have come without the way of its row.
+  /// R4.9: whether its table has held changes among which the erased row can be under any key,
+  /// because we have missed its changes of key; see streaming::lost_rows_of.
   result<bool> has_lost_track_of(const erased_row& order);
-  /// R4.9: it can be the row of any order up to this height, so it loses its values here.
+  /// R4.9: the held row can be that of any order up to this height, so it loses its values
+  /// here.
   result<void> mark_in_doubt(const row_key& key, std::uint64_t height);
-  /// Through the held changes, from where erased_rows::locate has found it. It can change
-  /// `local_key`.
+  /// Follows an erased row through the held changes, from where erased_rows::locate has found
+  /// it. It can change `local_key`.
   result<row_trail> follow(erased_row& row, whereabouts where);
 
 private:

@@ -66,7 +66,8 @@ public:
   }
 
 private:
-  /// A snapshot holds up the database's maintenance, so it does not wait long for the mesh.
+  /// A repair keeps a snapshot open, and that holds up the vacuum of the database. So if the
+  /// mesh takes nothing, we give up after a few tries, and repair later.
   result<void> end_round() {
     constexpr int max_delays = 6;
     if (!sender.is_sending()) return {};
@@ -79,8 +80,14 @@ private:
   }
 };
 
-/// The changes of one table. Each held row yields at least one, even if nothing is to be sent,
-/// because they replace the group if it must wait again.
+/// Yields the changes of one table, for one group. The order matters to the chain's
+/// constraints: first the deletes, then the rows with a new key, then those that keep theirs.
+/// If any row can differ, as in a load or after a gap, the whole table is then compared with
+/// the chain.
+///
+/// Each held row yields at least one change, even if nothing is to be sent for it. If the
+/// repair must wait again, its changes replace the group, and a row without one would drop out
+/// of it.
 class table_repairer {
 public:
   /// `group`: 0 for an initial load.
@@ -104,7 +111,8 @@ public:
                                                                  : result<void>();
   }
 
-  /// They come first, and children before their parents, so that they free unique values.
+  /// The deletes of all tables come before the writes, so that they free unique values. The
+  /// caller takes children before their parents.
   result<void> remove_rows() {
     return is_whole_ ? result<void>() : each_in_place("is_removed_in_place");
   }
@@ -212,12 +220,14 @@ private:
     if (change.is_erased() && row.version()->is_inserted) // it stays in doubt (R4.9)
       change = as_new(std::move(change));
     if (action == remedy::write || action == remedy::insert) {
-      // An insert that is read again (L6) takes no erased key, but the brake must count it.
+      // Whether the row may take an erased key, and whether the brake counts it as added, are
+      // two questions. An insert that was read again (L6) may not, but it counts.
       if (row.version() != nullptr && row.version()->is_inserted)
         change = as_new(std::move(change));
       change.is_insert = action == remedy::insert;
     }
-    // L9: the application may have taken back its change of another writer's row.
+    // L9: the row is another writer's, so our change of it was refused. If the application has
+    // taken that change back, the row equals the chain's, and nothing is left to send.
     if (change.problem && !binding_.is_logged(key)) {
       TALLYMESH_TRY(const auto last, last_change_of(job_.chain.node, declared_, key));
       if (now != nullptr ? is_equal(last, change) : !is_present(last))
@@ -226,6 +236,8 @@ private:
     return emit(std::move(change));
   }
 
+  /// A person has discarded the row, so it is not sent. If it is another writer's row, the
+  /// applier restores it from the chain (R1.4).
   result<void> give_up(const row_key& key, bool has_row = false,
                        const streaming::erased_origin& erased = {}) {
     has_given_up_ = true;
@@ -301,7 +313,8 @@ private:
     });
   }
 
-  /// The rows that no path has reached are in circles.
+  /// Sends each path of moves from its end, where the key is free. The moved rows that no path
+  /// has reached are in circles.
   result<void> move_rows() {
     for (const bool is_circle : {false, true}) {
       const auto follow_all = [&](const held_rows& page) -> result<void> {
@@ -321,13 +334,14 @@ private:
                                                                     : row.version()->origin;
   }
 
-  /// One that is missing has left its key.
+  /// For the origin of a move. If nothing is held under that key, its row has simply left it.
   result<held_row> held_row_at(const row_key& key) {
     TALLYMESH_TRY(const auto found, job_.held.look_up({key}));
     return found.empty() ? held_row{.has_left = true} : found.begin()->second;
   }
 
-  /// Whether it fits well into one operation.
+  /// Whether the circle of moves through this row fits into one operation. It may have only
+  /// half the changes that an operation can have.
   result<bool> is_short_circle(const row_key& first, const held_row& first_row) {
     const auto& limits = job_.sender.limits();
     held_rows current{{first, first_row}};
@@ -355,6 +369,8 @@ private:
     return follow_moves(origin, next, shape::path);
   }
 
+  /// Sends one path or circle: `first`, then the row that has taken the key that `first` has
+  /// left, and so on. Each move frees the key for the next one.
   result<void> follow_moves(const row_key& first, const held_row& first_row, shape kind) {
     repairing::move_order order(kind);
     held_rows current{{first, first_row}};
@@ -434,6 +450,8 @@ private:
                && binding_.own_values.empty());
   }
 
+  /// Reads what the comparison needs: a digest of each row of the chain, the keys that are held
+  /// or discarded, and the keys that are erased or retired.
   result<void> read_chain() {
     auto& node = job_.chain.node;
     TALLYMESH_CHECK(job_.held.each_page(table_, std::nullopt, {}, [&](const held_rows& page) {
@@ -459,7 +477,7 @@ private:
     TALLYMESH_CHECK(each_chain_row(node, binding_, job_.height, report, note));
     TALLYMESH_TRY(floor_, may_retire(declared_) ? floor_at(node, declared_, job_.height)
                                                 : std::string());
-    // L7
+    // L7: the local table can still have an erased row, which must not look like a missing one.
     TALLYMESH_TRY(const auto* orders, job_.erasures_of(table_));
     TALLYMESH_CHECK(read_open_erasures());
     for (const auto& [hex, height] : *orders) {
@@ -525,6 +543,8 @@ private:
     return may_be_erased(row.values, last, open_erasures_, binding_);
   }
 
+  /// Sends the local rows that differ from the chain, and then deletes the chain's rows that no
+  /// local one has matched.
   result<void> compare() {
     TALLYMESH_CHECK(each_local_row(std::bind_front(&table_repairer::compare_row, this)));
     std::set<std::string> gone;
@@ -534,7 +554,8 @@ private:
                  {.on_chain = presence::present, .is_ours = !of_others_.contains(hex)})
                  == remedy::remove)
         gone.insert(hex);
-    // R4.3
+    // R4.3: after a TRUNCATE, the deletes pause however few they are, unless the table has
+    // gained as many rows.
     const bool is_lost_by_truncate =
         truncated_at_ != 0 && !binding_.rules.is_cleaned && std::ssize(gone) > gained_rows_;
     const held_row lost{.status =
@@ -547,7 +568,10 @@ private:
     return unkeyed_.decision == decision::discard ? give_up({table_, ""}) : result<void>();
   }
 
-  /// R7.5. A row that the chain lacks can also be one that was updated here, or erased there.
+  /// R7.5. Without a key, we can only count equal rows on both sides, and send those that the
+  /// chain lacks. But such a row can also be one that was updated here, or erased there. To
+  /// send it would then double it, or bring it back. So if the chain also has rows that the
+  /// table lacks, or has erased any, a person must decide.
   result<void> compare_without_key() {
     const auto is_missing = [&](const row_image& row) {
       return !row.problem.empty() || !counts_.take(row.values);
@@ -603,6 +627,7 @@ private:
   std::string floor_;
 };
 
+/// Up to `count` groups from `first` to `last` that can be repaired now.
 result<std::vector<std::uint64_t>> due_groups(const plan& planned, local_database& local,
                                               std::uint64_t first, std::uint64_t last,
                                               std::uint64_t count) {
@@ -650,7 +675,8 @@ result<void> merge_groups_of_whole_tables(repair_job& job) {
   return {};
 }
 
-/// The rows of tables that are no longer shared end with it.
+/// Sends a group as one transaction. Its rows of tables that are no longer shared are not sent,
+/// and are removed with the group.
 result<void> repair_group(repair_job& job, std::uint64_t group) {
   TALLYMESH_TRY(const auto names,
                 job.local.ours().select("tables_of_group", {{"group", group}}));
@@ -706,7 +732,8 @@ result<void> repair_rows(const plan& planned, local_database& local, chain_view&
   }
   TALLYMESH_CHECK(job.drain());
   TALLYMESH_TRY(const auto after, held.read_header());
-  // All have gone, so the chain may now have what older refusals lacked.
+  // Groups were sent, and none was held again. The chain may now have the rows that other
+  // groups were refused for, so these get another try.
   if (last_group > 0 && after.last_number == before.last_number)
     TALLYMESH_CHECK(local.ours().execute("retry_rows_that_need_others"));
 

@@ -43,7 +43,9 @@ result<std::unique_ptr<source>> open_source(const settings& file, const plan& pl
                      maintain_copies);
 }
 
-/// L6. A process that runs changes both, so they are compared only if the rows stay meanwhile.
+/// L6: whether tally_held belongs to the position on the chain. A running process can change
+/// both between our reads. So we read the table before and after the position, and report
+/// nothing if it has changed.
 static result<void> check_held_rows(const plan& planned, local_database& local,
                                     chain_view& chain) {
   held_store held(planned, local);

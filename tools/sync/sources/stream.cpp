@@ -14,7 +14,8 @@ public:
       : plan_(planned), local_(local), chain_(chain), make_source_(std::move(make_source)),
         options_(std::move(options)), maintain_(std::move(maintain)), held_(planned, local) {}
 
-  /// If something is in the way, `send` goes on with it.
+  /// It returns early if the chain takes nothing now, or the repair must begin again. `send`
+  /// then goes on with the load.
   result<void> load(const load_progress& progress) override {
     progress_ = progress;
     const auto done = when_open([&]() -> result<void> {
@@ -65,8 +66,9 @@ public:
 private:
   using steady = std::chrono::steady_clock;
 
-  /// A server can end a stream that is not read, as during a long load. That is tried again
-  /// only once, so that a lasting error is reported.
+  /// Calls `work` with an open source and sender, and drops both after an error. A server can
+  /// end a stream that is not read, as during a long load. We then open it again and repeat the
+  /// work, but only once, so that a lasting error is reported.
   template <class Work>
   std::invoke_result_t<Work> when_open(const Work& work) {
     if (!plan_.can_send) return {};
@@ -100,8 +102,9 @@ private:
     return has_due_groups_ || has_asked_for_repair_ || log_->needs_repair();
   }
 
-  /// A source that was asked stops at the point of the repair. So that takes place even if its
-  /// groups have got a new cause meanwhile, and are no longer due.
+  /// Once the source has been asked, it stops at the point of the repair, and only `end_repair`
+  /// lets it go on. So the repair must take place even if its groups have got a new cause
+  /// meanwhile, and are no longer due.
   result<void> prepare_repair() {
     if (point_ || !needs_repair()) return {};
     has_asked_for_repair_ = true;
@@ -122,7 +125,8 @@ private:
     TALLYMESH_TRY(const auto refusal, sender_->end_round());
     if (delay.empty()) delay = refusal;
     if (delay.empty()) last_operation_ = steady::now();
-    // A snapshot holds up the maintenance of the database.
+    // While we wait to repair, a snapshot can be open, and that holds up the vacuum of the
+    // database. If nothing can be sent for a minute, the error closes it.
     if (needs_repair() && steady::now() > last_operation_ + std::chrono::seconds(60))
       return make_error(errc::unavailable, delay);
     if (!delay.empty()) end.delay = delay;

@@ -1,6 +1,13 @@
 // Sends the transactions of a log, whichever source yields them, and repairs what was held (L1
-// to L7 in RULES.md). After each error it begins again at the position of the chain. One
-// thread.
+// to L7 in RULES.md). One thread.
+//
+// It is the loop around a `change_source` and a `stream_sender`. A round reads from the source,
+// submits operations, and reads on while it waits for their receipts. If a repair is due, the
+// source stops at the point whose rows it can show. When all before that is on the chain, the
+// repair runs, and then the stream goes on.
+//
+// After an error, nobody knows which of the queued transactions the chain has. So source and
+// sender are dropped, and the next call opens new ones at the position of the chain.
 #pragma once
 
 #include "tools/sync/sources/stream_sender.hpp"

@@ -6,9 +6,12 @@
 
 namespace tallymesh::tally::sync {
 
+/// Besides the place in the log, it has all that a new process must know if its own state is
+/// lost or old. `operations` counts up, so each operation changes the text, and no two can
+/// succeed from the same position.
 struct stream_position {
-  std::uint64_t operations = 0;   ///< so each one moves it
-  std::string held_digest{};      ///< L6
+  std::uint64_t operations = 0;
+  std::string held_digest{};      ///< L6: see held_store
   std::uint64_t held_since = 0;   ///< a height before the oldest of the held transactions
   std::uint64_t suspected_ms = 0; ///< L6: when a table has last become unverified
   std::string open_id{}; ///< R2.7: of the transaction that the last operation is a part of

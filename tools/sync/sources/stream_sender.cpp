@@ -28,6 +28,10 @@ stream_sender::stream_sender(const plan& planned, local_database& local, chain_v
     : plan_(planned), local_(local), chain_(chain), held_(held), log_(log), options_(options),
       progress_(progress), links_(links_in(planned)) {}
 
+/// L6: the digest in the position says what the last process has left in tally_held. If it is
+/// the staged one, that operation was executed, and its rows are kept. If it is the stored one,
+/// any staged rows are dropped. If it is neither, the held rows are lost, and the source must
+/// find them again.
 result<void> stream_sender::open() {
   constexpr std::size_t move_bytes = 300;
   TALLYMESH_TRY(node_, options_.connect());
@@ -51,7 +55,8 @@ result<void> stream_sender::open() {
   };
   if (stored.suspected_ms < position_.suspected_ms)
     TALLYMESH_CHECK(local_.ours().transaction(suspect_all));
-  // A repair that was interrupted ends its own transaction.
+  // The chain can have the first parts of a transaction. If that is of the log, the source goes
+  // on within it. If it is a repair, its group has the id, and the next repair ends it.
   TALLYMESH_TRY(const auto repairs,
                 held_.look_up({{streaming::open_table, position_.open_id}}));
 
@@ -76,8 +81,9 @@ result<void> stream_sender::open() {
   return look_at_held_rows();
 }
 
-/// The operation of an earlier process can still be on its way, and would need these rows. So
-/// an empty one takes its place first.
+/// Rows are staged, and the chain does not have their operation. But it can still be on its way
+/// from the earlier process. If it were executed after we had dropped the rows, they would be
+/// lost. So we first move the position with an empty operation, which makes the other one fail.
 result<void> stream_sender::drop_staged_rows_for_good() {
   if (position_.operations > 0) {
     write_round({{.open_id = position_.open_id}}, {});
@@ -111,7 +117,8 @@ result<void> stream_sender::look_at_held_rows() {
 
 // --- Erasures (L7)
 
-/// No round may be on its way.
+/// Gives the streamer the rows of new orders, under the keys that they have after the held
+/// changes. No round may be on its way.
 result<void> stream_sender::watch_erasures() {
   erased_rows orders(plan_, local_, chain_);
   TALLYMESH_CHECK(orders.read_new_orders());
@@ -160,9 +167,10 @@ result<row_trail> stream_sender::follow(erased_row& row, whereabouts where) {
   return trail;
 }
 
-/// Only its change proves that the application has erased a row, because a missing one can have
-/// got another key. The chain does not show that change, so it is stored before the position
-/// passes it.
+/// Stores what the watch has seen of erased rows. That a row is missing does not prove that the
+/// application has erased it, because it can have got another key. Only the change in the log
+/// proves that, and the chain does not show this change. So we must store it before the
+/// position passes it, after which we never read it again.
 result<void> stream_sender::note_erased_values() {
   for (const auto& [order, has_values] : machine_->watched().take_news()) {
     const auto stage = has_values ? erasure_stage::open : erasure_stage::deleted;
@@ -171,7 +179,9 @@ result<void> stream_sender::note_erased_values() {
   return {};
 }
 
-/// A placeholder is refused too, but needs no erasure.
+/// R4.7: the chain has refused values for anonymised fields, so the application has filled
+/// these in again, and the order must erase them again. The chain also refuses a placeholder,
+/// but that needs no erasure.
 result<void> stream_sender::reopen_erasures(const std::map<row_key, value_map>& refused) {
   for (const auto& [key, values] : refused)
     for (const auto& [name, content] : values)
@@ -252,11 +262,13 @@ stream_sender::emptied_by(const std::map<std::string, std::uint64_t>& losses) {
   return found;
 }
 
-/// For the last of so many operations. Returns its digest.
+/// Stages the update of `held`, for the last of the next `operations`. Returns its digest.
 result<std::string> stream_sender::stage(const streaming::holder& held,
                                          std::size_t operations) {
   const auto update = held.update();
-  // A busy row could cause one repair after the other, so later ones wait for the maintenance.
+  // What is held can be due for a repair at once. We ask for that only if nothing was held
+  // before, and not for a repair's own rows. A busy row could otherwise cause one repair after
+  // the other. Later groups are found by the maintenance, every few seconds.
   wishes_repair_ = wishes_repair_ || (update.released.empty() && !has_held_rows_);
   TALLYMESH_TRY(staged_at_, head_height(chain_.node, false));
   has_staged_ = true;
@@ -348,7 +360,10 @@ result<void> stream_sender::plan_round() {
   return {};
 }
 
-/// L1. `digest`: of the held rows after the last operation; empty if they stay.
+/// L1: writes the operations as lines for the gateway. The first step of each moves the
+/// position from where the operation before it has left it, so after one failure all later ones
+/// fail too. The positions of other streams and the end marks follow the rows. `digest`: of the
+/// held rows after the last operation; empty if they stay.
 void stream_sender::write_round(const std::vector<streaming::operation>& round,
                                 const std::string& digest) {
   auto position = position_;

@@ -1,7 +1,20 @@
-// Carries out the rounds of the streamer: it takes the transactions of a source, keeps large
-// ones on disk, stages what is held, and submits the operations. Errors are those of the state,
-// the source and the gateway; after one, it must not be used again. One thread, and a second
-// one that waits for the receipts.
+// Carries out the rounds of the streamer (machines/streaming/streamer.hpp): it takes the
+// transactions of a source, keeps large ones on disk, stages what is held, and submits the
+// operations. Errors are those of the state, the source and the gateway; after one, it must not
+// be used again. One thread, and a second one that waits for the receipts.
+//
+// `begin_round` plans the operations, stages their update of tally_held, and submits them.
+// `end_round` takes the receipts, keeps or drops that update, and only then confirms the
+// position to the source. If we confirmed earlier and crashed, the server could remove log that
+// the chain has never got. While a receipt is unknown, the same lines are sent again, with the
+// same ids, and nothing new is planned.
+//
+// A transaction that is too large for memory grows in a `spool`. After its commit, the source
+// must add nothing until it has gone through these phases:
+//
+//   unjudged  It waits until the chain has all earlier ones. Then we find out if it must wait.
+//   sending   The streamer gets it in segments. If the chain refuses one, it goes to `holding`.
+//   holding   All its rows are staged, and one operation moves the position past it.
 #pragma once
 
 #include "tools/sync/machines/streaming/streamer.hpp"

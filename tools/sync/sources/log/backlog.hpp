@@ -17,8 +17,9 @@ public:
   log_backlog(const log_backlog&) = delete;
   log_backlog& operator=(const log_backlog&) = delete;
 
-  /// Call it before the height for `read` is chosen. Errors: also conflict, if there is no
-  /// slot.
+  /// Copies the slot. Call it before the height for `read` is chosen: the running process goes
+  /// on confirming the slot, and a later copy could begin after the position at that height.
+  /// Errors: also conflict, if there is no slot.
   result<void> open();
 
   struct unsent_change {

@@ -4,9 +4,9 @@ namespace tallymesh::tally::sync {
 
 using streaming::logged_change;
 
-/// R3.1: the log has no ids of columns, only their names in order. These mean the columns of
-/// the plan if nothing has happened between the two but that columns were added, or shared ones
-/// renamed.
+/// R3.1. A migration can give the name of a shared column to a private one, and the log has no
+/// ids of columns, only their names in order. We take these for the columns of the plan only if
+/// the plan can have come from them by adding columns at the end, or by renaming shared ones.
 static bool has_same_columns(const table_binding& binding, std::vector<std::string> logged) {
   const auto& table = binding.table;
   std::erase_if(logged, [&](const std::string& name) {
@@ -29,8 +29,9 @@ static bool has_same_columns(const table_binding& binding, std::vector<std::stri
 void change_reader::learn(const pgoutput::relation& described) {
   relations_.erase(described.oid);
   const auto* binding = columns_of(described.oid);
-  // R6.1: a partition is described after its table. It can have come and gone since the last
-  // look at the catalog.
+  // R6.1. A partition can come, get rows and go between two readings of the catalog, and the
+  // log does not show its rows going. But the log describes a partition right after its table.
+  // So an unknown relation after a partitioned table is such a partition.
   const auto parent_oid = std::exchange(last_described_, described.oid);
   if (const auto* parent = binding_of(parent_oid);
       binding == nullptr && parent != nullptr && parent->table.is_partitioned

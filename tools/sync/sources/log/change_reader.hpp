@@ -14,14 +14,16 @@ public:
   void learn(const pgoutput::relation& described);
   void learn(const pgoutput::begin&) { is_applied_ = false; }
   void learn(const pgoutput::logical_message& emitted);
-  /// L9: whether the present transaction is the applier's. Its changes are not even counted.
+  /// L9: whether the present transaction is the applier's, which must not be sent back. Its
+  /// changes are not counted for the position either.
   bool is_applied() const { return is_applied_; }
   /// Null if the table is not shared.
   const table_binding* binding_of(std::uint32_t oid) const;
   /// R2.9: the blocked tables that it can be. One that was renamed or dropped has no oid.
   std::vector<const table_binding*> blocked_as(std::uint32_t oid) const;
-  /// Nothing if the log has other columns, partitions or another replica identity than the
-  /// plan. Of a blocked table, it is only what its names suggest.
+  /// Nothing if the change cannot be trusted, because the log has other columns, partitions or
+  /// another replica identity than the plan. Its whole table then needs a repair (L2). For a
+  /// blocked table, the result is only what the names of the columns suggest.
   std::optional<streaming::logged_change> read(const pgoutput::change& change);
 
 private:

@@ -18,7 +18,8 @@ using steady = std::chrono::steady_clock;
 constexpr auto idle_interval = 60s;
 constexpr std::uint64_t idle_bytes = 1 << 20, max_idle_bytes = 256 << 20;
 
-/// A snapshot that is being exported with a new slot. That waits for all open transactions.
+/// A snapshot that is being exported with a new slot. The server does that only when all
+/// transactions that are open now have ended.
 struct snapshot_export {
   std::unique_ptr<database::replication_link> link;
   std::optional<log_snapshot> rows{}; ///< once it is there
@@ -122,8 +123,9 @@ public:
     return end;
   }
 
-  /// L3: the log has a commit before a synchronous standby does, and only then does it become
-  /// visible. No event says when.
+  /// L3. The log has a commit before a synchronous standby does. If we sent it at once and the
+  /// server failed, partners would have a change that the new primary lacks. The commit becomes
+  /// visible only when the standby has it, so we wait for that. No event says when, so we poll.
   result<std::string> obstacle() override {
     for (auto pause = 0ms; !unconfirmed_xids_.empty() && pause < 200ms;
          pause = 2 * pause + 1ms) {
@@ -135,8 +137,9 @@ public:
         unconfirmed_xids_.empty() ? "" : "a commit waits for the synchronous standby");
   }
 
-  /// L8. A server cannot shut down while the last report confirms less than it has sent, so one
-  /// that confirms nothing follows.
+  /// L8: confirms the chain's position to the slot, and keeps the connection alive. A server
+  /// cannot shut down while our last report confirms less than it has sent. So each such report
+  /// is followed by one that confirms nothing.
   result<void> confirm(const streaming::positions& moved) override {
     const auto now = steady::now();
     if (const auto found = moved.find(streaming::main_stream); found != moved.end()) {
@@ -156,8 +159,8 @@ public:
   }
 
   void wait(std::chrono::milliseconds pause) override {
-    // The stream is the event. But each commit of other tables causes a keepalive, so after one
-    // it pauses.
+    // Normally we wait for data on the stream. But each commit in other tables causes a
+    // keepalive, which would wake us for nothing. So after a keepalive, we sleep instead.
     if (snapshot_ && snapshot_->link)
       snapshot_->link->wait(link_ ? pause : 500ms);
     else if (link_ && !std::exchange(has_keepalive_, false) && !snapshot_)
@@ -184,7 +187,8 @@ public:
 
   result<std::uint64_t> end_position() override { return flush_log(local_); }
 
-  /// Asks the server how far it is, if the answer is yes.
+  /// The log up to `lsn` may have no change for us, and only a keepalive shows that the server
+  /// is past it. So as long as the answer is yes, this asks for one.
   result<bool> has_unsent(std::uint64_t lsn, bool is_drained) override {
     if (has_slot_ && (chain_lsn_ >= lsn || (is_drained && cursor_->passed_lsn() >= lsn))) {
       TALLYMESH_CHECK(maintain());
@@ -241,7 +245,8 @@ private:
     return {{streaming::main_stream, cursor_->position().to_text()}};
   }
 
-  /// It waits only briefly, so that a long transaction does not stop the stream.
+  /// Begins the export of a snapshot, or sees whether it has ended. It waits only briefly, so
+  /// that a long transaction in the database does not stop the stream.
   result<void> export_snapshot() {
     const auto& sql = local_.sql();
     const bool is_new = !snapshot_;
@@ -292,7 +297,8 @@ private:
         {{"name", plan_.log.slot},
          {"options", plan_.log.applier_mark.empty() ? "" : sql.fill("stream_messages")},
          {"publications", sql.quoted(join(plan_.log.publications, std::identity(), ","))}});
-    // The server notices the end of an earlier stream a moment later.
+    // The slot can still be in use, because the server notices the end of an earlier stream a
+    // little later. So we try for two seconds.
     result<std::vector<std::string>> started;
     TALLYMESH_TRY(auto link, connect_replication(file_));
     poll_until(2s, 20ms, [&] { return (started = run_command(*link, command)).has_value(); });
@@ -371,6 +377,7 @@ private:
           change.oid, {entry_action::load, {}, logged ? logged->request.arguments : value()},
           state, sink);
     if (!logged) return yield(change_of_all_rows(*binding, false), state, sink);
+    // A row that moves to another partition shows as a delete and an insert with another key.
     if (logged->is_delete() && binding->table.is_partitioned) last_deleted_ = logged->key;
     logged->is_attached =
         logged->is_insert && logged->key.table == deleted.table && logged->key != deleted;

@@ -94,7 +94,9 @@ result<std::uint64_t> flush_log(local_database& local) {
 result<log_start> examine_log(const settings& file, const plan& planned, local_database& local,
                               chain_view& chain) {
   TALLYMESH_TRY(const auto state, local.state());
-  // In this order, because a process that runs confirms to the slot what the chain has.
+  // The slot is read before the position. A running process moves the position and then
+  // confirms the slot, so in the other order the slot could seem to be ahead, which means a
+  // gap.
   TALLYMESH_TRY(auto facts, read_facts(file, planned, local));
   log_start start{facts.identity};
   TALLYMESH_TRY(start.position, log_position_on_chain(chain, planned.log.slot));

@@ -36,8 +36,9 @@ struct log_start {
 /// L2, L3. Changes nothing. Errors: also bad_config, if a person must promote this database.
 result<log_start> examine_log(const settings& file, const plan& planned, local_database& local,
                               chain_view& chain);
-/// L3: remembers it, since the log of a restored server soon passes the old position. Returns
-/// the error of `examine_log`.
+/// L3: stores that this log lacks what the chain has. The log of a restored server soon passes
+/// the old position, and a later start could no longer tell. Returns the error of
+/// `examine_log`.
 error note_older_log(const settings& file, local_database& local, const log_position& position);
 
 /// Which transactions a snapshot sees.

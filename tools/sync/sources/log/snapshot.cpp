@@ -11,6 +11,8 @@ result<log_snapshot> log_snapshot::import(const settings& file, const plan& plan
   return log_snapshot(planned, std::move(reader));
 }
 
+/// Keeps the table from being altered while we read it. Between the export of the snapshot and
+/// this lock, it can have been rewritten, and the snapshot may then see none of its rows.
 result<void> log_snapshot::lock(const table_binding& binding) {
   if (!locked_.insert(&binding).second) return {};
   TALLYMESH_CHECK(reader_.execute("lock_for_load", {{"table", binding.table.sql_name}}));
@@ -65,7 +67,8 @@ result<void> log_snapshot::read_table(const table_binding& binding,
   }
 }
 
-/// For a cursor, an order or many keys, the server would rather read the whole table each time.
+/// It asks for few keys at once, without a cursor and without an order. Otherwise the server
+/// would rather read the whole table each time than use the index.
 result<std::map<row_key, streaming::logged_change>>
 log_snapshot::read_held(const table_binding& binding, const streaming::held_rows& rows) {
   constexpr std::size_t keys_at_once = 50;

@@ -17,7 +17,9 @@ public:
   read_held(const table_binding& binding, const streaming::held_rows& rows);
   result<void> read_table(const table_binding& binding,
                           const change_source::page_visitor& visit);
-  /// All queries of the application would wait behind an ALTER TABLE that waits for us.
+  /// Fails if a statement waits for one of our locks, so that the repair releases them and
+  /// begins again. Otherwise all queries of the application would queue behind an ALTER TABLE
+  /// that waits for us.
   result<void> yield_to_locks();
 
 private:

@@ -6,7 +6,8 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
-/// So all of them need 3 MB at most. A collision costs a request, and rarely a comparison.
+/// It has 24 bits, so that a `number_set` of all of them needs 3 MB at most. A collision costs
+/// a request, and rarely a comparison.
 std::uint64_t short_hash_of(const row_key& key) {
   return std::hash<std::string>()(key.to_text()) % (1 << 24);
 }
@@ -65,6 +66,8 @@ result<bool> deferred_keys::follow(const table_binding& binding, const debezium:
   return has_boundaries ? *found != occupant::unknown : *found == occupant::other_row;
 }
 
+/// Whether the key had `old_row` before the present transaction. The held rows show that if
+/// they have changed the key, and otherwise the chain does.
 result<deferred_keys::occupant>
 deferred_keys::occupant_before_commit(const table_binding& binding, const row_key& key,
                                       const row_image& old_row) {
@@ -87,7 +90,9 @@ deferred_keys::occupant_before_commit(const table_binding& binding, const row_ke
   return is_truncated ? occupant::unknown : occupant::old_row;
 }
 
-/// Each earlier event has gone to the chain by itself, unless it is held.
+/// Without transaction metadata, each earlier event has gone to the chain by itself, unless it
+/// is held. If the old row is in the key's history but is not its last row, the chain has
+/// already replaced it, and this event would remove the wrong one.
 result<deferred_keys::occupant> deferred_keys::occupant_in_history(const table_binding& binding,
                                                                    const row_key& key,
                                                                    const row_image& old_row) {

@@ -30,7 +30,8 @@ void refuse_if_incomplete(const table_binding& binding, logged_change& change) {
                                  + ", and the chain lacks it");
 }
 
-/// An empty key would stand for the whole table, which Kafka cannot show.
+/// Gives a change whose key cannot be read a stand-in. With an empty key, its repair would have
+/// to compare the whole table, which Kafka cannot show.
 logged_change with_some_key(logged_change change) {
   if (change.key.hex.empty()) change.key.hex = unreadable_key;
   return change;

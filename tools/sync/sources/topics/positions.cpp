@@ -93,8 +93,9 @@ result<source::backlog> read_topic_backlog(const plan& planned, local_database& 
 namespace {
 
 /// Visits the rows that events change after the block at `height`, until `visit` returns false.
-/// Nothing says when the producer has all that was committed before now. So it waits for a
-/// later commit in the topic, or for silence.
+/// A comparison has read the database, and needs the events of all that was committed by then.
+/// But nothing says when the producer has written these. So this waits for a later commit in
+/// the topic, or for two seconds of silence, and for a minute at most.
 result<void> each_unsent_row(const table_binding& binding, const plan& planned,
                              local_database& local, chain_view& chain, std::uint64_t height,
                              const std::function<bool(const row_image&)>& visit) {

@@ -141,7 +141,8 @@ public:
     return found;
   }
 
-  /// The chain is to get all that the tables' topics have now. It keeps their offsets itself.
+  /// The end is one offset for each partition, which does not fit into the result. So it is
+  /// kept in `goal_`, and `has_unsent` ignores its argument.
   result<std::uint64_t> end_position() override {
     TALLYMESH_CHECK(read_ends());
     goal_ = ends_;
@@ -170,7 +171,8 @@ public:
     return repair_point{.time_ms = commit_ms_};
   }
 
-  /// The rows that a comparison has named are read only now, so that no event is overtaken.
+  /// Most held rows have their values. Those that a comparison has named are read from the
+  /// database, and only now: values from the time of the comparison could replace newer events.
   result<std::map<row_key, streaming::logged_change>>
   read_held(const table_binding& binding, const streaming::held_rows& rows) override {
     std::map<row_key, streaming::logged_change> found;
@@ -192,7 +194,9 @@ public:
     return found;
   }
 
-  /// All rows that have come since the TRUNCATE are held behind it.
+  /// Kafka cannot show a table, so only a TRUNCATE leads here. All rows that have come since
+  /// are held behind it, and the repair sends them as held rows. So there is no other row to
+  /// show.
   result<void> read_table(const table_binding& binding, bool was_truncated,
                           const page_visitor&) override {
     TALLYMESH_INVARIANT(was_truncated);
@@ -218,7 +222,8 @@ private:
     return catalog_.observed(bindings_[table]->settings.local);
   }
 
-  /// K6
+  /// K6: makes the table unverified. Many events can have the same cause, so that is stored
+  /// only once in each `read`.
   result<void> suspect(std::size_t table, const std::string& cause) {
     if (std::exchange(last_causes_[table], cause) == cause) return {};
     untraced_erasures_.erase(table);
@@ -292,7 +297,8 @@ private:
                             "--tables, and the others with another --file and --contract");
   }
 
-  /// K7: an old copy of the state has not seen the rows that have come since.
+  /// K7. Our state lists the columns that have had a large value, and the position has their
+  /// number. If that is higher, the state is an old copy, and has not seen all rows.
   void notice_missed_large_values() {
     for (std::size_t i = 0; i < partitions_.size() && table_of_[i] != merger::markers; ++i)
       if (auto& seen = observed(table_of_[i]);
@@ -362,7 +368,11 @@ private:
     return resumed.next_offset < reached.next_offset ? std::optional(resumed) : std::nullopt;
   }
 
-  /// `has_moved`: the offsets on the chain are those of another cluster.
+  /// Finds out where each partition begins, and opens merger and reader there. Normally that is
+  /// its position on the chain. It is later after a gap (K6), and earlier if events must be
+  /// read again: those of an open transaction (K3), of lost held rows (L6, `to_replay`), or of
+  /// a table that was blocked (K12). `has_moved`: the offsets on the chain are those of another
+  /// cluster.
   result<void> start_reading(const start& known_start, bool has_moved,
                              const progress_list& to_replay) {
     TALLYMESH_TRY(auto offsets, catalog_.brokers().first_offsets(partitions_));
@@ -435,7 +445,8 @@ private:
     return {};
   }
 
-  /// K2: the next records can be repeats of those before `starts`.
+  /// K2: the next records can be repeats of those before `starts`, and only an equal record
+  /// proves that. So the merger gets the last ones of each partition again.
   result<void> recall_records(const std::vector<std::int64_t>& starts) {
     constexpr std::int64_t max_records = 10'000, max_of_partition = 1000;
     const auto count =
@@ -476,6 +487,8 @@ private:
     return {};
   }
 
+  /// How many offsets of the tables' partitions the chain has yet to pass to reach `ends`. A
+  /// partition whose start is not on the chain yet counts as at least one.
   std::uint64_t records_before(std::span<const std::int64_t> ends) const {
     std::uint64_t records = 0;
     for (std::size_t i = 0; i < ends.size() && table_of_[i] != merger::markers; ++i)
@@ -503,6 +516,8 @@ private:
     return std::exchange(passed_, {});
   }
 
+  /// Whether to send an operation only to move offsets, for records that have yielded no
+  /// change.
   bool is_position_due() const {
     const auto idle = steady::now() - last_move_;
     return (!passed_.empty() && idle >= idle_marker_interval)
@@ -550,8 +565,9 @@ private:
                      .treatment = streaming::treatment::skip});
   }
 
-  /// R3.1. Columns are read by name, so the planner must judge new ones before a value is sent.
-  /// Errors: expired.
+  /// R3.1. Columns are read by name, and a migration can have given a shared name to a private
+  /// column. So if the topic now has other columns than the plan, the planner must judge them
+  /// before a value is sent. Errors: expired, which leads to a new plan.
   result<void> check_columns(const table_binding& binding,
                              const debezium::table_description& seen) {
     const auto& planned = binding.table.columns;
@@ -602,7 +618,9 @@ private:
     return {};
   }
 
-  /// The transaction topic is created with the first transaction, before its events.
+  /// Checks a new schema of the table. Kafka creates the transaction topic only with the first
+  /// transaction, so it may not have existed when we started. At the first event that names a
+  /// transaction, we therefore list the topics again. Errors: also expired.
   result<void> note_schema(std::size_t table, const debezium::event& decoded) {
     if (decoded.table && std::exchange(schemas_[table], decoded.table) != decoded.table) {
       catalog_.note_new_schema();
@@ -628,6 +646,9 @@ private:
     return {};
   }
 
+  /// While it replays, the offsets do not go with the change, because the position must not go
+  /// back. And a row that an old event inserts can have been erased since, so it must not take
+  /// an erased key (L7).
   result<void> yield(streaming::logged_change change, transaction_sink& sink) {
     is_in_transaction_ = true;
     if (!is_replaying_) change.reached = take_moves();
@@ -680,6 +701,7 @@ private:
     return yield(change_of_blocked_table(*bindings_[merged.table], merged.content.after), sink);
   }
 
+  /// Passes an event of the merger on, or makes it the barrier.
   result<void> take(merged_event merged, transaction_sink& sink) {
     using enum merged_event::kind;
     if (merged.type != commit && bindings_[merged.table]->is_blocked)
@@ -959,7 +981,8 @@ private:
                                        .now_ms = static_cast<std::uint64_t>(wall_clock_ms())});
   }
 
-  /// The end of a snapshot stays in the way until its deletes are held.
+  /// Call it when the chain has all earlier transactions. The end of a snapshot first yields
+  /// the deletes of the rows that it lacks, and stays the barrier until these are held too.
   result<void> pass_barrier(transaction_sink& sink) {
     using enum merged_event::kind;
     const auto table = barrier_->table;
