@@ -20,7 +20,8 @@ error not_json(std::string_view text) {
   return other_encoding(text.starts_with('{') ? "invalid JSON" : "not JSON");
 }
 
-/// So that no value is converted twice.
+/// Whether the schema has few enough columns, and no two with one name. Otherwise a record
+/// could make us convert one large value many times.
 bool is_bounded(const json::value& schema) {
   constexpr std::size_t max_columns = 4096;
   std::set<std::string> names;
@@ -59,7 +60,8 @@ std::string origin_in(const json::value& source) {
          + (schema.empty() ? "" : schema + ".") + text_at(source, "table");
 }
 
-/// In PostgreSQL, each event of a transaction has another LSN behind its number.
+/// The id of the transaction. PostgreSQL's connector writes "number:LSN", with another LSN in
+/// each event, so there only the number counts.
 std::string transaction_in(const json::value& block) {
   auto id = text_at(block, "id");
   const auto number = id.substr(0, id.find(':'));
@@ -155,7 +157,8 @@ std::uint64_t short_digest(const value_map& columns) {
   return short_digest(digests);
 }
 
-/// The schema is most of a record, and the same in nearly all.
+/// The schema is most of a record, and the same in nearly all. So if the text begins like the
+/// last one up to its payload, only the payload is parsed.
 result<void> decoder::envelope::parse(std::string_view text) {
   constexpr std::string_view start = R"({"schema":)", separator = R"(,"payload":)";
   constexpr std::size_t max_bytes = 64 << 20;
@@ -280,7 +283,8 @@ result<void> decoder::read_value(std::string_view text, event& out) {
   return read_position(*source, out);
 }
 
-/// Debezium sends a delete and a create instead, but other producers may not.
+/// For an update that changes the key. Debezium sends a delete and a create instead, but other
+/// producers may not.
 void decoder::find_old_key(event& out) const {
   auto before = value_.row_at("/before", key_columns_, placeholders_);
   const auto is_missing = [](const auto& column) { return column.second == packed({}); };
@@ -289,9 +293,9 @@ void decoder::find_old_key(event& out) const {
     out.old_key = std::move(before);
 }
 
-/// If the log has only the old key, Debezium fills in the other columns: with their defaults,
-/// with NULL, or else with a zero of their type. One value that is none of these shows that it
-/// has not.
+/// R6.5: reads the old row, and finds out whether it is real. If the log has only the old key,
+/// Debezium fills in the other columns: with their defaults, with NULL, or else with a zero of
+/// their type. So the row is real if it has one value that is none of these.
 void decoder::read_old_row(event& out) const {
   const auto* before = member(value_.payload, "before");
   if (before == nullptr || !before->is_object() || table_->family == database_family::mysql)

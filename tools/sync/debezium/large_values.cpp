@@ -30,8 +30,8 @@ bool can_be_large(const event_column& column) {
          || (std::ranges::count(formats, column.format) > 0 && column.described.type != "uuid");
 }
 
-/// `is_suspect` gets the columns and their values. With the whole old row, the connector takes
-/// the values from there.
+/// The large columns of an update for which `is_suspect(column, value)` holds. None if the
+/// event has the whole old row, because the connector then takes unchanged values from there.
 std::vector<std::string> suspects_in(const event& change,
                                      const std::set<std::string>* large_columns,
                                      const auto& is_suspect) {

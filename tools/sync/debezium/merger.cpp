@@ -13,14 +13,16 @@ constexpr std::uint64_t incomplete_timeout_ms = 20'000;
 /// K4: records of so long can be on their way together, while a broker is down. It is the
 /// default of the Java producer's delivery.timeout.ms.
 constexpr std::uint64_t outage_ms = 120'000;
-/// A producer needs longer to start again. Events are counted in steps of this time.
+/// A producer that has crashed needs longer than this to start again. So to tell its attempts
+/// apart, it is enough to count events in steps of this time.
 constexpr std::uint64_t restart_ms = 250;
 constexpr std::size_t max_queued_markers = 200'000;
 /// K2: for all partitions together.
 constexpr std::size_t max_remembered_records = 200'000;
 
-/// K5: the header of one half names the key of the other. Converters write headers in their own
-/// ways, so only values of one kind are compared.
+/// K5. A changed key comes as two events, its *halves*: the delete of the old key and the
+/// create of the new one. A header of each names the key of the other. Converters write headers
+/// in their own ways, so only values of one kind are compared.
 bool names_key_of(const event& half, const event& other) {
   const auto* named = half.other_key.if_object();
   return named == nullptr || std::ranges::all_of(*named, [&](const auto& column) {
@@ -72,6 +74,9 @@ merger::merger(std::vector<std::string> collections,
 
 // --- Records
 
+/// Of a table's partition it wants one event, or two if the first is the delete of a changed
+/// key, whose create can be next. Markers are read ahead: to the end of a transaction, while
+/// one is open, and otherwise a little beyond the merged events.
 bool merger::wants(std::size_t partition) const {
   const auto& state = partitions_[partition];
   const auto& events = state.events;
@@ -158,7 +163,8 @@ void merger::add_marker(partition_state& partition, const record& received,
   pass_markers(partition);
 }
 
-/// K2
+/// K2: queues the event, unless it is proven to be a repeat or changes nothing. A repeat still
+/// counts for its transaction, because the end marker of that attempt counts it too.
 void merger::add_change(partition_state& partition, const record& received, event change) {
   const auto last = partition.read.last_change;
   const auto found = partition.repeats.judge(partition.read, received, change);
@@ -169,10 +175,13 @@ void merger::add_change(partition_state& partition, const record& received, even
         {std::move(change), received.written_ms, partition.read, found == novelty::doubtful});
 }
 
-/// K6: a table that gets no further event can have lost changes just as well, so the first
-/// partition that notices another log reports all tables. A quiet one notices it much later. By
-/// then, another partition has a change that is later than `last`, but does not follow it in
-/// its log. That was the same restore only if the new change is in the log of that partition.
+/// K6. A partition has noticed that the log has gone back or is another one, as after a
+/// restore. A table that gets no further event can have lost changes just as well, so the first
+/// partition that notices it reports all tables.
+///
+/// A quiet partition notices the same restore much later, and should then report only its own
+/// table. We take it for the same one if another partition has left the log of `last` too, and
+/// our new change is in the log that this partition is in now.
 void merger::report_other_log(const partition_state& partition, const source_position& last) {
   const auto leaves_log = [](const source_position& from, const source_position& to) {
     return to.time_ms > from.time_ms && (to.log != from.log || compare_places(to, from) < 0);
@@ -198,7 +207,8 @@ void merger::count_event(const event& change, std::uint64_t written_ms) {
   ++transaction.events[written_ms - written_ms % restart_ms];
 }
 
-/// K3: the chain has this record already.
+/// K3: for a record of a transaction of which the chain has a part. It is not yielded again,
+/// but it must be counted, or the transaction would never have all its events.
 void merger::recount(partition_state& partition, const record& received, const event& change) {
   count_event(change, received.written_ms);
   partition.repeats.recall(partition.read, received, change);
@@ -216,7 +226,8 @@ void merger::raise_doubt(std::size_t table, std::string why) {
 
 // --- Transactions
 
-/// The end of a partition is no proof, because its broker may be unreachable.
+/// Whether each partition is read up to its end in `ends`, or has an event waiting. That the
+/// reader has found no further record is no proof, because the broker may be unreachable.
 bool merger::has_read(const known_ends& ends) const {
   for (std::size_t i = 0; i < ends.offsets.size(); ++i)
     if (partitions_[i].is_recounting
@@ -232,8 +243,11 @@ bool merger::is_settled_after(std::uint64_t written_ms) const {
   });
 }
 
-/// A producer that has crashed leaves later transactions behind too, but only those that were
-/// on their way together.
+/// K4: whether to stop waiting for the missing events of a transaction. A later transaction in
+/// Kafka does not prove that they are lost. If the producer has crashed, some of the records
+/// that were on their way together have arrived and others not, and it writes those when it
+/// starts again. So we need a later transaction that was written more than `outage_ms` after
+/// this one.
 bool merger::has_producer_passed(const transaction_state& transaction) const {
   const auto proves_it = [&](const queued_marker& marker) {
     return marker.commit_ms > transaction.commit_ms
@@ -248,8 +262,11 @@ bool merger::has_producer_passed(const transaction_state& transaction) const {
             });
 }
 
-/// A producer that resumes within a transaction begins it again, and counts only the rest. So
-/// an end marker counts the events of its own attempt, unless no event precedes that attempt.
+/// Whether one of the producer's attempts to write the transaction is here in full. A producer
+/// that resumes within a transaction writes a new begin marker, and its end marker counts only
+/// the events since. So we compare each end marker with the events that were written between
+/// its begin marker and the next one. If no event precedes that attempt, it has the whole
+/// transaction, and we compare with the events that are merged.
 bool merger::has_whole_attempt(const transaction_state& transaction) {
   const auto& events = transaction.events;
   const auto first_event_after = [&](std::uint64_t begin_ms) {
@@ -271,17 +288,22 @@ bool merger::has_whole_attempt(const transaction_state& transaction) {
   });
 }
 
+/// K3: whether no further event of the transaction is to be expected. If we cannot expect its
+/// end marker, as for a table that was shared later, there is nothing to wait for.
 bool merger::is_complete(const transaction_state& transaction) const {
   if (!transaction.has_marker || transaction.is_finished) return true;
   if (!transaction.expected) return false;
   if (has_whole_attempt(transaction)) {
-    // After a long time, the producer may have started again, and that marker can lag.
+    // If writing it took long, the producer may have started again meanwhile, and the marker of
+    // that attempt can lag. So only a brief transaction ends at once.
     const bool is_brief = transaction.begins.size() == 1
                           && transaction.written_ms <= *transaction.begins.begin() + transit_ms;
     return is_brief || is_settled_after(transaction.written_ms);
   }
   if (transaction.merged < *transaction.expected) return false;
-  // A producer that had gone on before its crash has written its repeats behind later events.
+  // The count is reached, but no attempt is here in full, so further events may come. If the
+  // producer had gone on before its crash, it has written them behind later events, where we
+  // cannot see them. Waiting does not help then, so the time is shorter.
   const auto hides_repeats = [&](const partition_state& partition) {
     return !partition.events.empty() && !transaction.begins.empty()
            && partition.events.front().written_ms < *transaction.begins.rbegin();
@@ -316,6 +338,8 @@ bool merger::has_stream_passed(std::uint64_t written_ms, std::uint64_t commit_ms
   return written_ms + window_ms < stream_ms_ && commit_ms + window_ms < stream_commit_ms_;
 }
 
+/// Drops the markers at the front of the queue that are no longer needed. The position of the
+/// transaction topic stays at the first one that is left, so that a new merger reads it again.
 void merger::pass_markers(partition_state& partition) {
   for (auto& queue = partition.marker_queue; !queue.empty(); queue.pop_front()) {
     const auto& marker = queue.front();
@@ -331,7 +355,8 @@ void merger::pass_markers(partition_state& partition) {
   }
 }
 
-/// Those that the stream has passed, and those of other tables.
+/// Bounds the memory: forgets the transactions that the stream has passed, and those that have
+/// no event of our tables. It does so only when their number has doubled.
 void merger::forget_transactions() {
   if (transactions_.size() < 2 * kept_transactions_ + 1000) return;
   std::erase_if(transactions_, [&](const auto& entry) {
@@ -344,7 +369,8 @@ void merger::forget_transactions() {
   kept_transactions_ = transactions_.size();
 }
 
-/// Also passes the records that have no effect.
+/// Ends the merged transactions. It also moves the progress past records that have no effect,
+/// such as repeats. Nothing if there is neither.
 std::optional<merged_event> merger::commit() {
   merged_event out;
   for (std::size_t i = 0; i < partitions_.size(); ++i) {
@@ -366,8 +392,9 @@ std::optional<merged_event> merger::commit() {
 
 // --- The order
 
-/// Each statement of a compressed transaction counts its rows from 0, so the time of writing
-/// says more than the row.
+/// By their places in the log, or by the time of writing if these cannot be compared. Within
+/// one place, the time of writing comes before the row, because each statement of a compressed
+/// transaction of MySQL counts its rows from 0.
 bool merger::precedes(const queued_event& left, const queued_event& right) {
   const auto &one = left.content.position, &other = right.content.position;
   if (!left.content.is_in_log() || !right.content.is_in_log() || one.log != other.log)
@@ -377,7 +404,8 @@ bool merger::precedes(const queued_event& left, const queued_event& right) {
          < std::tie(other.order, right.written_ms, other.row);
 }
 
-/// Of the events that may be merged now. Null if there is none.
+/// The partition whose event is next. While a transaction is open, later ones do not begin.
+/// Null if no event may be merged now.
 merger::partition_state* merger::first_in_order() {
   partition_state* first = nullptr;
   for (auto& partition : partitions_) {
@@ -396,10 +424,11 @@ merger::partition_state* merger::first_in_order() {
   return first;
 }
 
-/// Partitions are fetched at their own pace, so an earlier transaction can still be on its way.
-/// It would be merged with this one, and then wait whenever this one does. The markers show the
-/// order of the commits, so a transaction waits until its own are the next, but only as long as
-/// a record can be in transit.
+/// Whether the transaction of this event may begin. Partitions are fetched at their own pace,
+/// so an earlier transaction can still be on its way. If it showed up while this one is open,
+/// the two would become one, and each would have to wait whenever the other does. The markers
+/// show the order of the commits, so a transaction waits until its own are the next. It does so
+/// only as long as a record can be in transit.
 bool merger::is_next_to_begin(const queued_event& first) const {
   const auto& id = first.content.transaction;
   const auto names_it = [&](const partition_state& partition) {
@@ -409,7 +438,7 @@ bool merger::is_next_to_begin(const queued_event& first) const {
          || is_settled_after(first.written_ms);
 }
 
-/// Counts the event as merged.
+/// Counts the event as merged, and opens its transaction.
 void merger::open_transaction(const partition_state& partition, const queued_event& taken) {
   const auto& content = taken.content;
   stream_ms_ = std::max(stream_ms_, taken.written_ms);
@@ -422,8 +451,9 @@ void merger::open_transaction(const partition_state& partition, const queued_eve
   open_.insert(content.transaction);
   auto& transaction = transactions_[content.transaction];
   ++transaction.merged;
-  // Without GTIDs, another server has other names for its transactions, and markers that count
-  // them.
+  // An event that may be a repeat normally does not count towards the end marker. But without
+  // GTIDs, another server gives the transaction another name, and markers of its own that count
+  // these events.
   const bool is_at_new_place =
       content.position.gtid.source == 0
       && compare_places(content.position, taken.progress.last_change) > 0;
@@ -468,7 +498,11 @@ void merger::remember_truncate(topic_state& table, const source_position& positi
   if (table.recent_truncates.size() > max_truncates) table.recent_truncates.pop_front();
 }
 
-/// K6. It has no key, so it can be in any partition, and its repeat in another one.
+/// K6. A TRUNCATE has no key, so it can be in any partition, and its repeat in another one. So
+/// we find repeats here, for the whole table, and not in the filter of the partition. It
+/// concerns the rows of all partitions, so it waits until their earlier events must have
+/// arrived. If later changes were merged before it all the same, it would delete their rows,
+/// and is left out.
 std::optional<merged_event> merger::merge_truncate(partition_state& partition) {
   auto& table = tables_[partition.table];
   const auto position = partition.events.front().content.position;
@@ -504,8 +538,9 @@ std::optional<merged_event> merger::merge_truncate(partition_state& partition) {
   return out;
 }
 
-/// K5: the delete of the old key and the create of the new one have the same position, and
-/// mostly different partitions.
+/// K5: makes one event of the two halves of a changed key, so that the row keeps its identity.
+/// They have the same position, and mostly different partitions. Nothing if the other half of
+/// this partition's event is not there.
 std::optional<merged_event> merger::join_halves(const partition_state& partition) {
   const auto& half = partition.events.front().content;
   for (auto& old_side : partitions_) {
@@ -530,6 +565,7 @@ std::optional<merged_event> merger::join_halves(const partition_state& partition
   return std::nullopt;
 }
 
+/// K5. If the other half does not come in time, this one goes alone, as a delete or an insert.
 std::optional<merged_event> merger::merge_key_change(partition_state& partition) {
   if (auto joined = join_halves(partition)) return joined;
   // Where nothing orders the events of one place, the other half can be behind one of them.
@@ -550,8 +586,10 @@ std::optional<merged_event> merger::merge_key_change(partition_state& partition)
   return out;
 }
 
-/// K6, for the next row of the partition. Several threads can read one table, each with its own
-/// time, but all at one place in the log. A table without a key has only one thread.
+/// K6: whether the next row of the partition begins another snapshot. A later time alone does
+/// not show that: several threads can read one table, each with its own time. But they all read
+/// at one place in the log. So the place must differ, or the last snapshot must have ended. A
+/// table without a key has only one thread, so there the time is enough.
 bool merger::begins_snapshot(const partition_state& partition) const {
   const auto& last = tables_[partition.table].snapshot;
   const auto& [row, written_ms, progress, may_be_repeat] = partition.events.front();
@@ -596,7 +634,8 @@ merged_event merger::merge_row(partition_state& partition) {
   return out;
 }
 
-/// Its last row is in one partition, and the others can lag.
+/// Reports the end of a later snapshot. Its last row is in one partition, and the others can
+/// lag. Their rows would then count as deleted, so this waits until they must have arrived.
 std::optional<merged_event> merger::end_snapshot() {
   for (std::size_t table = 0; table < tables_.size(); ++table) {
     auto& end_ms = tables_[table].snapshot_end_ms;

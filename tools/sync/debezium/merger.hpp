@@ -1,6 +1,27 @@
 // Merges the partitions of a producer's topics into one stream of whole transactions, without
-// repeats (K1 to K6 in RULES.md). It holds one event of each partition, so a large transaction
-// needs no memory. Times are in milliseconds since 1970. Pure; one thread.
+// repeats (K1 to K6 in RULES.md). Times are in milliseconds since 1970. Pure; one thread.
+//
+// Kafka keeps an order only within a partition. A transaction that inserts an order and its
+// items is spread over two topics, and these are fetched at their own pace. If we sent the
+// events as they arrive, the chain would refuse items whose order it lacks, and partners would
+// see half of the transaction. So the merger restores the order of the database's log:
+//
+// - It holds the next event of each partition, and takes the first of them in the log. It takes
+//   none until it has the next event of every partition, or knows that there is none. So a
+//   large transaction needs no memory.
+// - A transaction is *open* from its first event. The producer's transaction topic has a begin
+//   and an end *marker* for it, and the end marker counts its events. When all open
+//   transactions have their events, the merger yields a `commit`. Those that overlap end
+//   together.
+//
+// An empty partition proves nothing, because a record can still be on its way to the broker. So
+// where the merger must know that a record will not come, it waits until the time is *settled*:
+// the brokers have named the ends of all partitions at least a second later, and each partition
+// is read up to that end, or has an event waiting. The merger has no clock, and time passes
+// only with `note_ends`.
+//
+// The owner gives it records while it `wants` them, and calls `next`. Each result has the
+// progress of its partitions, from which a new merger can go on.
 #pragma once
 
 #include "tools/sync/debezium/repeats.hpp"
@@ -72,7 +93,7 @@ private:
   };
   struct partition_state {
     std::size_t table = 0;
-    partition_progress read{}, merged{};
+    partition_progress read{}, merged{}; ///< after the last record added, and event merged
     repeat_filter repeats;
     bool is_at_end = false;
     std::deque<queued_event> events{}; ///< two only for a changed key

@@ -27,9 +27,10 @@ void each_number(Progress& progress, const auto& visit) {
     visit(*flag);
 }
 
-/// K2. PostgreSQL's connector names no last commit in its first transaction. If it resumes
-/// there, it names the LSN of its stored offset. A real commit would come after all those
-/// changes.
+/// K2. A position of PostgreSQL is the last commit before the change, and the change's own LSN.
+/// In its first transaction, the connector knows no last commit, and writes none. If it starts
+/// again within that transaction, it writes the LSN of its stored offset there, so its repeats
+/// would look new. This recognises that: a real commit would come after all changes of `first`.
 bool resumes(const source_position& position, const source_position& first) {
   return first.major == 0 && position.major <= first.minor && position.time_ms == first.time_ms;
 }

@@ -9,7 +9,8 @@ namespace tallymesh::tally::sync::debezium {
 /// Markers are kept, and read ahead, for so long around the events.
 inline constexpr std::uint64_t window_ms = 5'000;
 
-/// Without `row` and `order`. Only meaningful within one log.
+/// Compares the *places* of two changes: their positions without `row` and `order`. Only
+/// meaningful within one log.
 std::strong_ordering compare_places(const source_position& left, const source_position& right);
 /// After a fail-over, the log can begin again; then only the time shows it.
 bool is_after(const source_position& position, const source_position& last);
@@ -26,7 +27,8 @@ struct snapshot_progress {
   auto operator<=>(const snapshot_progress&) const = default;
 };
 
-/// The chain keeps it beyond any erasure, so it has nothing that is derived from a value.
+/// All that a new merger needs to go on with a partition. The chain keeps it beyond any
+/// erasure, so it must have nothing that is derived from a value.
 struct partition_progress {
   std::int64_t next_offset = 0;
   /// The offsets before it that belong to transactions of which the chain has only a part. A

@@ -5,6 +5,7 @@ namespace tallymesh::tally::sync::debezium {
 void recent_effects::add(const partition_progress& read, std::int64_t offset,
                          std::uint64_t digest) {
   const auto last_second = read.last_change.second();
+  // The first digest. A second is covered only if no earlier record has a change of it.
   if (!first_covered_second_)
     first_covered_second_ = offset <= read.previous_second_offset && last_second > 0
                                 ? last_second - 1

@@ -22,8 +22,9 @@ bool is_in_last_log(const partition_progress& read, const source_position& posit
              || position.time_ms >= read.log_since_ms);
 }
 
-/// For a position at the place of `last`. A connector that has just got transaction metadata
-/// also numbers its repeats.
+/// Whether a position at the place of `last` comes after it. The number in the transaction
+/// counts only if `last` has one: a connector that has just got transaction metadata also
+/// numbers its repeats, and they would look new.
 bool is_next_in_place(const source_position& position, const source_position& last) {
   return position.row > last.row || (last.order > 0 && position.order > last.order);
 }
@@ -68,8 +69,10 @@ void repeat_filter::remember(const partition_progress& read, const record& recei
   latest_[hashes.key] = hashes.change;
 }
 
-/// It prefers the start of a place and of a GTID, or a new time for rows without these, because
-/// the records within them need each other's digests.
+/// Bounds the memory by dropping all digests, and notes from where the new ones are complete.
+/// Records at one place, with one GTID, or of a snapshot at one time can be told apart only by
+/// their digests. So it forgets between two such runs, and within one only at four times the
+/// size.
 void repeat_filter::forget_if_full(const partition_progress& read, const record& received,
                                    const event& content) {
   const auto& gtid = content.position.gtid;
@@ -108,9 +111,10 @@ void repeat_filter::recall(const partition_progress& read, const record& receive
   if (compare_places(position, read.last_change) == 0) floor_ = *recalled_from_;
 }
 
-/// Repeats come in the order of their originals, so the next original is mostly right after the
-/// last one. Otherwise the search goes back until the producer has passed the position without
-/// writing this change. After such a failure, none is made until the log is beyond doubt again.
+/// Repeats come in the order of their originals, so we first read the page after the one of the
+/// last search. Otherwise we go back page by page. We stop where the partition goes from a
+/// lower position to a higher one without this change, because the original would be there. If
+/// it is not found, the change is in doubt, and we search no more until a new one has come.
 result<void> repeat_filter::look_back(const partition_progress& read, const record& received,
                                       const event& content, const change_reader& read_changes) {
   constexpr std::int64_t max_page_records = 10'000, max_searched_records = 10'000'000;
@@ -120,8 +124,8 @@ result<void> repeat_filter::look_back(const partition_progress& read, const reco
   const auto wanted = digests_of(received, content).change;
   if (seen_.contains(wanted) || looked_up_.contains(wanted)) return {};
 
-  bool has_lower = false, has_higher = false,
-       has_step = false; // of a page; from one to the other
+  // Whether the page has a lower place, a higher one, and a higher one after a lower one.
+  bool has_lower = false, has_higher = false, has_step = false;
   const auto note = [&](const event& change) {
     if (!change.is_in_log()) return;
     looked_up_.insert(digests_of({}, change).change);
@@ -174,7 +178,8 @@ novelty repeat_filter::judge(partition_progress& read, const record& received,
       read.last_second_offset = received.offset;
     }
     if (content.is_in_log()) {
-      // The changes that follow one in doubt must follow it to the chain, or its row stays old.
+      // A change in doubt is applied, and if it was a repeat, it has set its row back. The
+      // later repeats must then be applied too, or the row would keep the old value.
       if (found == novelty::repeat && read.is_rewound && !content.key.empty())
         found = novelty::doubtful;
       if (found < novelty::repeat) read.is_rewound = found == novelty::doubtful;
@@ -245,6 +250,13 @@ bool repeat_filter::is_new_by_effect(const source_position& last, const event& c
   return second > last.second() || continues || effects_.lacks(hashes.effect, second);
 }
 
+/// For a change with a position in the log. There are four cases:
+///
+/// - It comes after the last change, in the same log. It is new.
+/// - It was committed later, but its position does not follow. It is new, in another log.
+/// - The partition has passed its position. It is a repeat if we have its original.
+/// - Otherwise it shares the last position, or cannot be compared. An equal change can then be
+///   a second one, and a change without an equal is new only if the digests cover its place.
 novelty repeat_filter::judge_change(partition_progress& read, const event& change,
                                     const digests& hashes) {
   const auto& position = change.position;
@@ -300,7 +312,8 @@ novelty repeat_filter::judge_row(const partition_progress& read, const record& r
   return is_overtaken || is_written_earlier || may_be_copy ? novelty::doubtful : novelty::fresh;
 }
 
-/// K5. It stands for a delete that compaction has removed, or that was never written.
+/// K5. A tombstone normally follows the delete of its key, and then changes nothing. One that
+/// comes alone stands for a delete that compaction has removed, or that was never written.
 novelty repeat_filter::judge_tombstone(const partition_progress& read, const record& received,
                                        const digests& hashes) const {
   if (read.follows_delete && !deleted_key_) return novelty::doubtful;

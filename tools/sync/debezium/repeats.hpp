@@ -1,10 +1,14 @@
 // K2: which records of one partition are proven to be repeats.
 //
 // After a crash, a connector writes its log again from a position that it had stored, and a
-// producer without idempotence can write a batch twice. But a position that the partition
-// has passed proves nothing: a database that is restored uses its positions again. The only
-// proof is an equal record earlier in the partition. So the filter remembers digests of the
-// recent records, and looks for older ones in Kafka.
+// producer without idempotence can write a batch twice. To apply a repeat sets its row back, or
+// doubles a row without a key. To drop an event that is no repeat loses a change unnoticed. So
+// we drop only what is proven. An event that is neither proven to be new nor to be a repeat is
+// `doubtful`, and the caller reports it.
+//
+// A position that the partition has passed proves nothing: a database that is restored uses its
+// positions again. The only proof is an equal record earlier in the partition. So the filter
+// remembers digests of the recent records, and looks for older ones in Kafka.
 //
 // At the last position, even an equal record may be no proof: the rows of a COPY share one, and
 // so do all statements of a compressed transaction of MySQL. The rows of a snapshot have none.

@@ -158,7 +158,8 @@ result<std::string> cluster::id() {
 result<std::map<std::string, partition_list>> cluster::topics() {
   const rd_kafka_metadata_t* raw = nullptr;
 
-  // In steps, so that a refused connection is reported soon.
+  // The library retries by itself until the timeout. We wait in growing steps, so that a
+  // refused connection is reported soon.
   for (int timeout_ms = 250;; timeout_ms *= 2) {
     const auto code = rd_kafka_metadata(connection_->get(), 1, nullptr, &raw, timeout_ms);
     if (code == RD_KAFKA_RESP_ERR_NO_ERROR) break;

@@ -95,7 +95,8 @@ result<std::vector<std::string>> topic_catalog::tables() {
   return names;
 }
 
-/// Together, because each request can wait for the brokers.
+/// Describes these tables by their last events. It reads all topics together, because each
+/// request can wait for the brokers.
 result<void> topic_catalog::read_topics(const std::vector<std::string>& tables) {
   partition_list partitions;
   for (const auto& name : tables)

@@ -1,6 +1,10 @@
 // The tables of a database that only Kafka shows. The last event of each topic describes its
 // table, and an optional connection reads its rows. It changes nothing. Errors are those of the
 // brokers, and of that connection. One thread.
+//
+// Kafka deletes old records, so the topic of a quiet table can be empty, and the planner would
+// take that table for dropped. So the owner stores `to_text` in its state, and gives it back
+// with each survey. That text also has what the reader has learnt from earlier events.
 #pragma once
 
 #include "tools/sync/kafka/client.hpp"

@@ -62,19 +62,21 @@ bool has_columns_of(const local_table& table, const topic_sample& sample) {
             });
 }
 
-/// As far as the samples show it.
+/// Whether the snapshot of `root` includes the rows of `part`, as far as the samples show it.
 bool has_snapshot_of(const topic_sample& root, const topic_sample& part) {
   const auto shared = std::ranges::count_if(
       part.snapshot_rows, [&](auto row) { return root.snapshot_rows.contains(row); });
   return shared > 0 && (!root.is_whole || shared == std::ssize(part.snapshot_rows));
 }
 
-/// The connector replaces the characters that Kafka does not allow.
+/// The connector replaces the characters that Kafka does not allow in a topic. We do not know
+/// by what, so a table that has some matches any topic.
 bool is_named_after(const std::string& topic, const std::string& table) {
   return topic.ends_with(table) || !why_topics_are_invalid(table + "*").empty();
 }
 
-/// What no trust can make up for. Empty if nothing.
+/// Why the table cannot be shared, even with --trust-producer. Empty if there is no such
+/// reason.
 std::string obstacle_in(const topic_sample& sample, const local_table& table) {
   if (sample.origins.size() > 1)
     return "its topic has events of several tables, such as " + *sample.origins.begin()
@@ -104,8 +106,8 @@ std::string doubt_in(const topic_sample& sample, const std::string& topic) {
 
 } // namespace
 
-/// A topic that has grown is read again only while it has no change, because that is all that a
-/// further record can tell.
+/// A topic that has grown is sampled again only while its sample has no change. All that we can
+/// learn from a further record is that the topic gets changes, and not only a snapshot.
 result<void> partition_finder::update_samples(const std::vector<std::string>& topics) {
   const auto partitions = partitions_in(catalog_, topics);
   if (partitions.empty()) return {};

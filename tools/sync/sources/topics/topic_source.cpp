@@ -426,7 +426,8 @@ private:
     goal_ = first_ends_ = ends_;
     needs_start_ = has_passed_tables_ = !passed_.empty();
     is_replaying_ = !replay_ends_.empty();
-    // The rest of an open transaction may never come.
+    // A transaction can be open although no partition has an event of it to read again. Its
+    // rest may never come, so the first `read` ends it.
     ends_transaction_ =
         !is_replaying_ && !is_in_transaction_
         && (known_start.is_in_transaction || has_lost_rows_ || !unblocked_.empty());
