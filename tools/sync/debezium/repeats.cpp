@@ -51,8 +51,8 @@ repeat_filter::digests repeat_filter::digests_of(const record& received, const e
   const auto time = content.is_in_log() ? position.second() : position.time_ms;
   hashes.change = combined({position.log, has_file ? position.major : 0, position.minor,
                             position.row, time, effect});
-  const auto made = content.made_ns != 0 ? content.made_ns : received.written_ms;
-  if (const auto number = content.is_in_log() ? position.order : made)
+  const auto made_at = content.made_ns != 0 ? content.made_ns : received.written_ms;
+  if (const auto number = content.is_in_log() ? position.order : made_at)
     hashes.instance = combined({hashes.change, number});
   if (position.gtid.source != 0)
     hashes.global = combined({position.gtid.source, position.gtid.number, effect});

@@ -95,11 +95,11 @@ public:
     last_error_.clear();
   }
 
-  error failure(std::string_view what) {
+  error failure(std::string_view fallback) {
     constexpr int first_version_with_scram = 0x02060100;
     serve_errors();
-    auto text =
-        "Kafka at " + brokers_ + ": " + (last_error_.empty() ? std::string(what) : last_error_);
+    auto text = "Kafka at " + brokers_ + ": "
+                + (last_error_.empty() ? std::string(fallback) : last_error_);
     if (uses_scram_ && is_refused_ && rd_kafka_version() < first_version_with_scram)
       text += std::string(". With Kafka 4, SCRAM needs librdkafka 2.6.1 or later, and this is ")
               + rd_kafka_version_str() + "; install that, or use PLAIN over TLS";

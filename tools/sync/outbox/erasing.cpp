@@ -46,8 +46,8 @@ struct member_remover {
   void remove_from_steps(std::string& request) {
     auto steps = parse_exactly(request);
     if (!steps || !steps->is_array()) return;
-    for (auto& each : steps->get_array()) {
-      auto* arguments = each.is_object() ? each.get_object().if_contains("arguments") : nullptr;
+    for (auto& sent : steps->get_array()) {
+      auto* arguments = sent.is_object() ? sent.get_object().if_contains("arguments") : nullptr;
       if (arguments == nullptr || !arguments->is_object()) continue;
       for (auto& part : arguments->get_object())
         remove_from(part.value());

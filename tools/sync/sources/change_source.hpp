@@ -47,7 +47,7 @@ public:
     std::uint64_t lost_since = 0; ///< the height at which it was there
   };
   /// Returns the number of its streams. Errors: also bad_config, if a person must promote it.
-  virtual result<std::size_t> open(const start& from) = 0;
+  virtual result<std::size_t> open(const start& known_start) = 0;
 
   // --- Transactions
 

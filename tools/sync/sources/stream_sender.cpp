@@ -60,16 +60,16 @@ result<void> stream_sender::open() {
   TALLYMESH_TRY(const auto repairs,
                 held_.look_up({{streaming::open_table, position_.open_id}}));
 
-  change_source::start from{on_chain_, !position_.open_id.empty() && repairs.empty(),
-                            !is_ours && digest != nothing_held};
-  if (position) from.on_chain[streaming::main_stream] = position_.of_source;
-  if (from.has_lost_rows) {
+  change_source::start known_start{on_chain_, !position_.open_id.empty() && repairs.empty(),
+                                   !is_ours && digest != nothing_held};
+  if (position) known_start.on_chain[streaming::main_stream] = position_.of_source;
+  if (known_start.has_lost_rows) {
     auto earlier = positions_on_chain(chain_, position_.held_since);
     if (!earlier && !needs_archive(earlier.error())) return earlier.error();
-    if (earlier) from.before_lost_rows = std::move(*earlier);
-    from.lost_since = position_.held_since;
+    if (earlier) known_start.before_lost_rows = std::move(*earlier);
+    known_start.lost_since = position_.held_since;
   }
-  TALLYMESH_TRY(const auto streams, log_.open(from));
+  TALLYMESH_TRY(const auto streams, log_.open(known_start));
   if (stored.digest == digest && !stored.staged_digest.empty())
     TALLYMESH_CHECK(drop_staged_rows_for_good());
 
@@ -77,7 +77,8 @@ result<void> stream_sender::open() {
   limits.max_changes -= streams - 1;
   limits.max_bytes -= move_bytes * (streams - 1);
   TALLYMESH_TRY(const auto state, local_.state());
-  machine_.emplace(limits, from.is_in_transaction ? position_.open_id : "", state.sender_brake);
+  machine_.emplace(limits, known_start.is_in_transaction ? position_.open_id : "",
+                   state.sender_brake);
   return look_at_held_rows();
 }
 

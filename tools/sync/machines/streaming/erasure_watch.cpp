@@ -60,8 +60,8 @@ void erasure_watch::screen(std::span<logged_change> changes) {
     if (moves && !change.table->has_deferred_key) rows_.erase(change.key);
     const auto [first, end] = rows_.equal_range(moves ? change.old_key : change.key);
     const bool is_replace = change.is_insert && deleted.contains(change.key);
-    for (auto each = first; each != end; ++each) {
-      auto& row = each->second;
+    for (auto watched = first; watched != end; ++watched) {
+      auto& row = watched->second;
       const bool had_values = row.has_values;
       screen_change(change, row, is_replace);
       if (row.has_values || had_values) news_[row.order] = row.has_values;

@@ -40,11 +40,11 @@ public:
       std::ignore = link_->report(received_lsn_, chain_lsn_, false);
   }
 
-  result<std::size_t> open(const start& from) override {
+  result<std::size_t> open(const start& known_start) override {
     TALLYMESH_TRY(const auto found, examine_log(file_, plan_, local_, chain_));
-    const auto expected = from.on_chain.find(streaming::main_stream);
+    const auto expected = known_start.on_chain.find(streaming::main_stream);
     if ((found.position ? found.position->to_text() : "")
-        != (expected == from.on_chain.end() ? "" : expected->second))
+        != (expected == known_start.on_chain.end() ? "" : expected->second))
       return make_error(errc::expired, "another operation has moved the position in the log");
     TALLYMESH_CHECK(local_.ours().run_all(local_.ours().sql().record_numbering()));
 
@@ -61,9 +61,9 @@ public:
               table_events::columns_doubted{
                   "the state is new, and the chain has last got other columns"}));
       for (const auto& [oid, name] : plan_.log.tables) { // L2, L6
-        if (found.position && (!state.has_read_log || from.has_lost_rows))
+        if (found.position && (!state.has_read_log || known_start.has_lost_rows))
           TALLYMESH_CHECK(local_.change_table(name, table_events::load_finished{}));
-        if (!has_slot_ || !state.has_read_log || from.has_lost_rows)
+        if (!has_slot_ || !state.has_read_log || known_start.has_lost_rows)
           TALLYMESH_CHECK(local_.change_table(name, table_events::repair_needed{}));
       }
       return local_.set_state({{state_key::has_read_log, "yes"}});

@@ -17,9 +17,9 @@ std::string unavailable_column(const table_binding& binding, const value_map& co
   return {};
 }
 
-error missing_value(const std::string& what) {
+error missing_value(const std::string& cause) {
   return {errc::malformed,
-          what + "; take a snapshot of this row, or run `verify --repair-from local`",
+          cause + "; take a snapshot of this row, or run `verify --repair-from local`",
           "unavailable_value"};
 }
 
