@@ -41,8 +41,10 @@ public:
     if (out_.format == encoding::unsupported && described.failed_precondition.empty())
       refuse("has the type " + (semantic_type_.empty() ? type_ : semantic_type_)
              + ", which cannot be shared exactly");
-    if (family_ == database_family::mysql && described.kind >= column_kind::date
-        && described.kind <= column_kind::datetime)
+    const bool has_date = described.kind == column_kind::date
+                          || described.kind == column_kind::local_datetime
+                          || described.kind == column_kind::datetime;
+    if (family_ == database_family::mysql && has_date)
       described.inexactness = "Debezium writes MySQL's 0000-00-00 as NULL, or as 1970-01-01";
     out_.is_long_number = out_.format == encoding::variable_decimal
                           || (source_type_ == "numeric"

@@ -324,7 +324,7 @@ event decoder::decode(const record& received) {
   out.changes_key = received.other_key.has_value();
   if (!received.owner.empty()) return {.is_ours = true};
   auto done = received.value ? read_value(*received.value, out) : result<void>();
-  if (out.type > event_kind::unreadable) return out;
+  if (out.is_marker_or_ignored()) return out;
   if (const auto has_key = read_key(received, out); done) done = has_key;
   if (done && out.type == event_kind::update) find_old_key(out);
   if (done && out.is_in_log()) read_old_row(out);

@@ -52,7 +52,7 @@ struct event {
     update,
     remove,
     truncate,
-    read, ///< of a snapshot. From here on, they have no position in the log
+    read, ///< of a snapshot
     tombstone,
     unreadable,
     begin,
@@ -82,8 +82,20 @@ struct event {
   std::string problem{};                         ///< why it is unreadable, with the remedy
   bool is_ours = false;                          ///< it has come from a chain
 
-  bool is_in_log() const { return type < kind::read; }
-  bool has_row() const { return type <= kind::update || type == kind::read; }
+  /// Whether it has a position in the log of its database.
+  bool is_in_log() const {
+    return type == kind::create || type == kind::update || type == kind::remove
+           || type == kind::truncate;
+  }
+  bool has_row() const {
+    return type == kind::create || type == kind::update || type == kind::read;
+  }
+  bool is_marker_or_ignored() const {
+    return type == kind::begin || type == kind::end || type == kind::ignored;
+  }
+  bool is_of_full_snapshot() const {
+    return snapshot == snapshot_part::full || snapshot == snapshot_part::last;
+  }
   bool is_untested() const { return table && table->is_untested(); }
 };
 

@@ -170,7 +170,7 @@ void merger::add_change(partition_state& partition, const record& received, even
   const auto found = partition.repeats.judge(partition.read, received, change);
   if (found == novelty::fresh_in_other_log) report_other_log(partition, last);
   count_event(change, received.written_ms);
-  if (found < novelty::repeat)
+  if (must_be_applied(found))
     partition.events.push_back(
         {std::move(change), received.written_ms, partition.read, found == novelty::doubtful});
 }
@@ -603,7 +603,7 @@ merged_event merger::merge_row(partition_state& partition) {
   const auto& first = partition.events.front();
   const auto& position = first.content.position;
   merged_event out{merged_event::kind::change};
-  if (first.content.snapshot >= event::snapshot_part::full) {
+  if (first.content.is_of_full_snapshot()) {
     auto& snapshot = table.snapshot;
     if (begins_snapshot(partition)) {
       snapshot = {position.time_ms, 0, position.minor, table.has_events};
@@ -641,7 +641,7 @@ std::optional<merged_event> merger::end_snapshot() {
     auto& end_ms = tables_[table].snapshot_end_ms;
     const auto has_more = [&](const partition_state& partition) {
       return partition.table == table && !partition.events.empty()
-             && partition.events.front().content.snapshot >= event::snapshot_part::full;
+             && partition.events.front().content.is_of_full_snapshot();
     };
     if (!end_ms || !is_settled_after(*end_ms) || std::ranges::any_of(partitions_, has_more))
       continue;

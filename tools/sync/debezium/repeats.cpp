@@ -91,7 +91,9 @@ void repeat_filter::forget_if_full(const partition_progress& read, const record&
 
 void repeat_filter::recall(const partition_progress& read, const record& received,
                            const event& content) {
-  if (content.type > event_kind::tombstone || content.is_untested()) return;
+  if (content.is_marker_or_ignored() || content.type == event_kind::unreadable
+      || content.is_untested())
+    return;
   if (seen_.size() >= 8 * capacity_) *this = {capacity_, read};
   first_whole_ms_ =
       received.offset == 0 ? 0 : std::min(first_whole_ms_, received.written_ms + 1);
@@ -118,8 +120,8 @@ void repeat_filter::recall(const partition_progress& read, const record& receive
 result<void> repeat_filter::look_back(const partition_progress& read, const record& received,
                                       const event& content, const change_reader& read_changes) {
   constexpr std::int64_t max_page_records = 10'000, max_searched_records = 10'000'000;
-  if (content.type >= event_kind::truncate || content.is_untested() || read.is_rewound
-      || !is_passed(read, content))
+  if (!content.is_in_log() || content.type == event_kind::truncate || content.is_untested()
+      || read.is_rewound || !is_passed(read, content))
     return {};
   const auto wanted = digests_of(received, content).change;
   if (seen_.contains(wanted) || looked_up_.contains(wanted)) return {};
@@ -160,7 +162,7 @@ result<void> repeat_filter::look_back(const partition_progress& read, const reco
 novelty repeat_filter::judge(partition_progress& read, const record& received,
                              const event& content) {
   auto found = novelty::fresh;
-  if (content.type > event_kind::unreadable) {
+  if (content.is_marker_or_ignored()) {
     found = novelty::no_change;
   } else if (content.is_untested()) {
     found = novelty::doubtful;
@@ -182,14 +184,14 @@ novelty repeat_filter::judge(partition_progress& read, const record& received,
       // later repeats must then be applied too, or the row would keep the old value.
       if (found == novelty::repeat && read.is_rewound && !content.key.empty())
         found = novelty::doubtful;
-      if (found < novelty::repeat) read.is_rewound = found == novelty::doubtful;
-      if (found < novelty::doubtful && !looked_up_.empty()) looked_up_ = decltype(looked_up_)();
+      if (must_be_applied(found)) read.is_rewound = found == novelty::doubtful;
+      if (is_fresh(found) && !looked_up_.empty()) looked_up_ = decltype(looked_up_)();
     }
     if (found == novelty::no_change) seen_.insert(hashes.instance);
-    if (found < novelty::repeat) {
+    if (must_be_applied(found)) {
       remember(read, received, hashes);
       if (content.is_in_log()) read.follows_snapshot = false;
-      if (content.snapshot >= event::snapshot_part::full) read.follows_snapshot = true;
+      if (content.is_of_full_snapshot()) read.follows_snapshot = true;
     }
   }
   read.follows_delete = content.type == event_kind::remove;
@@ -302,7 +304,7 @@ novelty repeat_filter::judge_row(const partition_progress& read, const record& r
   // Without a key, equal rows can follow each other within one tick of the connector's clock.
   if (seen_.contains(hashes.instance))
     return is_written_earlier || !row.key.empty() ? novelty::repeat : novelty::doubtful;
-  const bool is_overtaken = row.snapshot >= event::snapshot_part::full && !read.follows_snapshot
+  const bool is_overtaken = row.is_of_full_snapshot() && !read.follows_snapshot
                             && row.position.time_ms <= read.snapshot.time_ms;
   if (is_overtaken && seen_.contains(hashes.change)) return novelty::repeat;
   const bool may_be_copy =

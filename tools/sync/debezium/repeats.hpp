@@ -35,6 +35,13 @@ enum class novelty {
   no_change, ///< such as the tombstone after a delete
 };
 
+inline bool is_fresh(novelty found) {
+  return found == novelty::fresh || found == novelty::fresh_in_other_log;
+}
+inline bool must_be_applied(novelty found) {
+  return is_fresh(found) || found == novelty::doubtful;
+}
+
 /// Visits the changes of a partition from the offset `first` up to `end`. Returns whether Kafka
 /// has records before them.
 using change_reader = std::function<result<bool>(

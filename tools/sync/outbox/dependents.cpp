@@ -94,7 +94,7 @@ private:
     whole.sum.omitted += is_irreversible(change);
     if (status == entry_status::paused)
       whole.why_not_joinable = "has paused deletes; decide on these first";
-    else if (change.action <= entry_action::backfill)
+    else if (change.action == entry_action::load || change.action == entry_action::backfill)
       whole.why_not_joinable = "belongs to an initial load";
     else if (!change.is_captured)
       whole.why_not_joinable = "was written into the outbox by an application or a repair";

@@ -78,10 +78,11 @@ result<void> decode_change(entry& written, const outbox_row& stored,
 
 result<void> decode_written(entry& written, const outbox_row& stored,
                             const contracts::contract* contract) {
-  if (name_of(written.action) != stored.action || written.action < entry_action::remove
-      || written.action > entry_action::call)
-    return unreadable_entry("action must be store, delete or call");
   const bool is_call = written.action == entry_action::call;
+  const bool is_allowed = is_call || written.action == entry_action::store
+                          || written.action == entry_action::remove;
+  if (name_of(written.action) != stored.action || !is_allowed)
+    return unreadable_entry("action must be store, delete or call");
   const auto dot = stored.target.find('.');
   const auto name = dot == stored.target.npos ? "" : stored.target.substr(dot + 1);
   const auto* table = contract != nullptr && !is_call ? contract->find_table(name) : nullptr;

@@ -62,8 +62,12 @@ struct member_remover {
   }
 };
 
-bool is_finished(const stored_entry& row) { return row.status >= entry_status::done; }
-bool is_unsent(const stored_entry& row) { return row.status <= entry_status::loading; }
+bool is_finished(const stored_entry& row) {
+  return row.status == entry_status::done || row.status == entry_status::discarded;
+}
+bool is_unsent(const stored_entry& row) {
+  return row.status == entry_status::pending || row.status == entry_status::loading;
+}
 bool may_have_taken_effect(const stored_entry& row) {
   return is_unsent(row) ? !row.change.operation.empty() : row.reason == "outcome_unknown";
 }
@@ -205,8 +209,8 @@ public:
                     read_entries_of_rows(local_, plan_, contract_.get(), {key}, row_.height));
       unsent_delete_ = nullptr;
       for (const auto& stored : entries[key]) {
-        if (key != row_.local_key || trail_.state != finding::followed
-            || row_.stage >= erasure_stage::erased || row_.stage == erasure_stage::replaced)
+        if (key != row_.local_key || trail_.state != finding::followed || !row_.is_open()
+            || row_.stage == erasure_stage::replaced)
           break;
         TALLYMESH_CHECK(take(stored));
       }

@@ -432,11 +432,11 @@ result<row_trail> held_store::follow(erased_row& row, whereabouts where) {
       // until a person decides; the order for the last key waits for that.
       if (has_left_key && key == chain_key) trail.where = whereabouts::elsewhere;
       if (has_left_key || (!is_later && key != chain_key)) continue;
-      trail.state = std::max(trail.state, finding::lost);
+      if (trail.state != finding::given_up) trail.state = finding::lost;
     } else if (!found && (is_later || row.scope.identity.empty())) {
       found = key;
       if (!stored.is_true("is_inserted")) continue;
-      trail.state = std::max(trail.state, finding::in_doubt);
+      if (trail.state == finding::followed) trail.state = finding::in_doubt;
     } else {
       continue;
     }

@@ -237,7 +237,8 @@ private:
         return !image || image->problem.empty();
       };
       return change->is_captured && change->operation.empty() && !change->is_in_doubt
-             && change->decision == decision::none && change->action > entry_action::backfill
+             && change->decision == decision::none && change->action != entry_action::load
+             && change->action != entry_action::backfill
              && (change->old_key.empty() || change->is_split)
              && (!change->overwrites() || change->is_addition) && !change->problem
              && is_readable(change->before) && is_readable(change->after)

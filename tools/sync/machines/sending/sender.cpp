@@ -63,7 +63,8 @@ bool needs_dry_run(const entry& change) {
 /// Whether it is a row of a load or of a backfill. The set-up has written such an entry, and
 /// not an application, so nobody needs to be asked if its row is retired (R1.6).
 bool only_fills(const unit& entries) {
-  return entries.size() == 1 && entries.front()->action <= entry_action::backfill;
+  return entries.size() == 1
+         && (is_load(entries) || entries.front()->action == entry_action::backfill);
 }
 
 /// R7.7: whether this row of a load may share an operation with others. A restored database
@@ -794,7 +795,7 @@ void sender::record(const outcome& decided) {
     if (update.status == entry_status::discarded) give_up(*change);
     // A decision or an erasure has ended this entry, so others may have waited behind it. All
     // waiting entries become pending, and later rounds hold those again that must still wait.
-    if (update.status >= entry_status::done
+    if ((update.status == entry_status::done || update.status == entry_status::discarded)
         && (change->decision != decision::none || update.is_erased))
       unsaved.releases_waiting = true;
   }

@@ -55,7 +55,7 @@ void summary::add(const logged_change& change) {
                         && with_new_keys.contains(change.table));
   if (change.is_insert || is_rekey) with_new_keys.insert(change.table);
   if (change.is_erased() || change.treatment == treatment::skip
-      || change.treatment > treatment::repair)
+      || change.treatment == treatment::give_up)
     return;
   has_cause = has_cause || change.problem || change.treatment != treatment::send;
   if (change.table->is_cleaned) return;

@@ -31,9 +31,10 @@ sending::store_effect effect_named(std::string_view name) {
 
 cell_row outbox_cells(const dialect& sql, const sending::entry_update& update) {
   const auto& change = *update.changed;
-  const bool holds_others =
-      change.is_split
-      || (update.status > entry_status::loading && update.status < entry_status::done);
+  const bool is_stuck =
+      update.status == entry_status::paused || update.status == entry_status::waiting
+      || update.status == entry_status::refused || update.status == entry_status::conflict;
+  const bool holds_others = change.is_split || is_stuck;
   // R4.6: `chain_row` also keeps the values that a person has seen and agreed to replace. They
   // must stay there until the entry has an outcome of its own.
   const auto& on_chain =

@@ -104,7 +104,8 @@ result<bool> truncate_watch::was_deleted(const watched_table& table) {
                 }));
   if (is_local || !binding.receives) return is_local;
   TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *binding.declared, key));
-  return last.state >= chain_row::presence::deleted;
+  return last.state == chain_row::presence::deleted
+         || last.state == chain_row::presence::erased;
 }
 
 } // namespace tallymesh::tally::sync
