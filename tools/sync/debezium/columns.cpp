@@ -284,7 +284,7 @@ std::optional<cell> integer_in(const event_column& column, std::int64_t number) 
                                                   column.digits, column.min_shown_digits)};
   case encoding::timestamp: {
     const auto per_day = 86'400 * per_second(column.digits), rest = number % per_day;
-    return time_in(number / per_day - (rest < 0),
+    return time_in(number / per_day - (rest < 0 ? 1 : 0),
                    clock_text(rest < 0 ? rest + per_day : rest, column.digits, 0));
   }
   default:

@@ -90,8 +90,8 @@ private:
                           && change.adds_row() && !(is_on_chain && change.old_key.empty());
     whole.last = change.number;
     ++(status == entry_status::done ? whole.sum.sent_parts : whole.sum.entries);
-    whole.sum.added_rows += adds_row;
-    whole.sum.omitted += is_irreversible(change);
+    if (adds_row) ++whole.sum.added_rows;
+    if (is_irreversible(change)) ++whole.sum.omitted;
     if (status == entry_status::paused)
       whole.why_not_joinable = "has paused deletes; decide on these first";
     else if (change.action == entry_action::load || change.action == entry_action::backfill)

@@ -266,8 +266,13 @@ private:
                   snapshot_->link->end_command(is_new || !has_slot_ ? 1000ms : 0ms));
     if (!slot) return {};
     snapshot_->lsn = pgoutput::lsn_in(slot->at(1));
-    if (has_slot_ && cursor_->passed_lsn() + cursor_->is_in_transaction() > snapshot_->lsn) {
-      snapshot_.reset(); // the stream has overtaken it
+    // The stream has run on meanwhile. If it has begun a transaction that the snapshot lacks,
+    // the snapshot would take that back, so we need a newer one.
+    const auto passed = cursor_->passed_lsn();
+    const bool is_overtaken =
+        passed > snapshot_->lsn || (passed == snapshot_->lsn && cursor_->is_in_transaction());
+    if (has_slot_ && is_overtaken) {
+      snapshot_.reset();
       return {};
     }
     TALLYMESH_TRY(snapshot_->rows, log_snapshot::import(file_, plan_, slot->at(2)));
