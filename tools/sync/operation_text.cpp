@@ -208,6 +208,7 @@ sending::receipt receipt_in(const api::result_line& response) {
     if (executed->ok) return receipt;
     receipt.result = outcome_named(receipt.reason);
     receipt.step = executed->step.value_or(0);
+    receipt.subject = executed->detail;
     receipt.detail =
         executed->description + (receipt.detail.empty() ? "" : " (" + receipt.detail + ")");
   }

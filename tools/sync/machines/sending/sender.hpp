@@ -75,7 +75,8 @@ struct receipt {
   outcome result = outcome::unknown;
   std::string reason{}, detail{}; ///< the node's code and text
   std::uint64_t height = 0;
-  std::size_t step = 0; ///< the one that was refused, from 1
+  std::size_t step = 0;  ///< the one that was refused, from 1
+  std::string subject{}; ///< what the contract's refusal names, such as a field
 };
 
 /// What a transaction does to the number of rows, for the brake (R4.3).

@@ -357,10 +357,8 @@ result<void> streamer::judge(const extent& failed, const sending::receipt& recei
   // L7: the chain refuses a value for an anonymised field as "wrong_state", and names the
   // field. An append-only table gives the same reason, but with the name of the table. Then
   // there is nothing to clear, and it is an ordinary refusal.
-  if (const auto name = receipt.detail.substr(receipt.detail.rfind('(') + 1);
-      receipt.reason == "wrong_state" && name.ends_with(')'))
-    if (auto cleared = clear_fields(cause, {name.substr(0, name.size() - 1)});
-        !cleared.empty()) {
+  if (receipt.reason == "wrong_state")
+    if (auto cleared = clear_fields(cause, {receipt.subject}); !cleared.empty()) {
       out.anonymised[cause.is_insert ? cause.key : cause.former_key()] = std::move(cleared);
       return {};
     }
