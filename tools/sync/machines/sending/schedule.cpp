@@ -127,6 +127,7 @@ private:
 
   void follow(std::size_t place, std::size_t earlier) {
     if (earlier == place) return;
+    TALLYMESH_INVARIANT(earlier < place);
     auto& later = nodes_[place];
     later.predecessors.push_back(earlier);
     later.rounds = std::max(later.rounds, nodes_[earlier].rounds + 1);
@@ -159,6 +160,7 @@ public:
   std::vector<scheduled_unit> run() {
     for (std::size_t i = 0; i < units_.size(); ++i)
       decide(i);
+    TALLYMESH_INVARIANT(places_.size() == units_.size());
     for (auto& [entries, when] : out_)
       if (when == turn::merged) std::ranges::sort(entries, {}, &entry::number);
     return std::move(out_);
@@ -259,6 +261,7 @@ private:
     }
     places_.push_back(*hot.place);
     auto& operation = out_[*hot.place];
+    TALLYMESH_INVARIANT(operation.when == turn::now || operation.when == turn::merged);
     operation.when = turn::merged;
     operation.entries.insert(operation.entries.end(), entries.begin(), entries.end());
   }

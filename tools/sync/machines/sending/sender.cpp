@@ -206,6 +206,8 @@ void row_balance::add(const entry& change, std::uint64_t count) {
 
 std::vector<effect> sender::handle(event happened) {
   std::visit([this](auto& content) { on(std::move(content)); }, happened);
+  // The driver goes on with the answer to the last effect, and a `persist` has none.
+  TALLYMESH_INVARIANT(!effects_.empty() && !std::holds_alternative<persist>(effects_.back()));
   return std::exchange(effects_, {});
 }
 
@@ -513,6 +515,7 @@ void sender::on(chain_inspected chain) {
 /// something to send. An operation that is sent again keeps its stored steps (E1).
 /// `chain.effects` has the dry runs in the order of the operations and their entries.
 void sender::prepare(const chain_inspected& chain) {
+  TALLYMESH_INVARIANT(round_.now == phase::preparing && round_.failures.empty());
   std::span effects(chain.effects);
   std::vector<bool> may_merge;
   for (auto& operation : std::exchange(round_.outgoing, {})) {
@@ -554,7 +557,14 @@ void sender::prepare(const chain_inspected& chain) {
     may_merge.push_back(is_new_load && !unmerged_.contains(entries.front()->number));
     round_.outgoing.push_back(std::move(operation));
   }
+  TALLYMESH_INVARIANT(may_merge.size() == round_.outgoing.size());
   merge_loads(may_merge);
+  for (const auto& operation : round_.outgoing) { // E1
+    const auto& id = operation.entries.front()->operation;
+    TALLYMESH_INVARIANT(!id.empty());
+    for (const auto* change : operation.entries)
+      TALLYMESH_INVARIANT(change->operation == id);
+  }
   flush(); // E1: id and steps are durable before they are sent
   if (round_.outgoing.empty()) return on(receipts_received{});
   round_.now = phase::sending;
@@ -636,6 +646,8 @@ bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effec
 }
 
 void sender::on(receipts_received answer) {
+  TALLYMESH_INVARIANT(round_.now
+                      == (round_.outgoing.empty() ? phase::preparing : phase::sending));
   TALLYMESH_INVARIANT(answer.receipts.size() == round_.outgoing.size());
   bool has_gap = false;
   for (std::size_t i = 0; i < answer.receipts.size(); ++i) {
@@ -832,6 +844,7 @@ void sender::flush() {
 }
 
 void sender::finish() {
+  TALLYMESH_INVARIANT(round_.failures.empty());
   flush();
   round_.now = phase::idle;
   effects_.emplace_back(round_.end);

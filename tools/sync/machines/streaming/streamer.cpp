@@ -83,6 +83,7 @@ void streamer::push(transaction added, summary all) {
 
 /// The queued changes were screened before these rows were known, so they are screened now.
 void streamer::watch(erasure_watch rows) {
+  TALLYMESH_INVARIANT(sent_.empty());
   for (auto& next : queue_)
     if (!next.is_repair()) rows.screen(std::span(next.changes).subspan(next.sent));
   watched_.merge(std::move(rows));
@@ -311,6 +312,7 @@ streamer::finish_round(std::span<const sending::receipt> receipts) {
   round_outcome out;
   for (; out.done < sent.size() && receipts[out.done].result == outcome::done; ++out.done) {
     const auto& done = sent[out.done];
+    TALLYMESH_INVARIANT(done.transactions + (done.sent > 0 ? 1 : 0) <= queue_.size());
     for (std::size_t i = 0; i < done.transactions; ++i, queue_.pop_front()) {
       queued_changes_ -= queue_.front().count;
       queued_bytes_ -= queue_.front().size_bytes;
@@ -320,6 +322,7 @@ streamer::finish_round(std::span<const sending::receipt> receipts) {
     brake_ = done.deletes;
     max_changes_ = std::min(options_.max_changes, max_changes_ + max_changes_ / 4 + 1);
   }
+  TALLYMESH_INVARIANT(!queue_.empty() || (queued_changes_ == 0 && queued_bytes_ == 0));
   // L1: only the first failure says anything. The later operations have failed because the
   // position was not the one that they expected.
   if (out.done < sent.size()) TALLYMESH_CHECK(judge(sent[out.done], receipts[out.done], out));
@@ -332,6 +335,8 @@ streamer::finish_round(std::span<const sending::receipt> receipts) {
 /// rest of the transaction goes on. Otherwise the whole transaction is held.
 result<void> streamer::judge(const extent& failed, const sending::receipt& receipt,
                              round_outcome& out) {
+  // To plan anew while the operation can still be executed would lose track of the position.
+  TALLYMESH_INVARIANT(receipt.result != outcome::unknown);
   if (receipt.step == 1 && receipt.result == outcome::conflict)
     return make_error(errc::expired, "another operation has moved the position in the log");
   const auto& rows = failed.rows;

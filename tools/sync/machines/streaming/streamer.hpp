@@ -98,8 +98,8 @@ public:
     /// L7: values that the chain has refused for anonymised fields. The row goes without them.
     std::map<row_key, value_map> anonymised{};
   };
-  /// One receipt for each operation, and none unknown. Errors: expired, if another operation
-  /// has moved the position.
+  /// One receipt for each operation. The first that is not `done` must not be `unknown`.
+  /// Errors: expired, if another operation has moved the position.
   result<round_outcome> finish_round(std::span<const sending::receipt> receipts);
 
   /// For rows as the chain has them now. No round may be on its way.
