@@ -14,7 +14,8 @@ std::set<std::string> brake::tables_to_pause(const table_changes& transaction,
   std::uint64_t total = 0;
   for (const auto& [table, lost] : after.tables_)
     total += lost.current + lost.previous;
-  // A person who keeps the paused rows should not have to keep the few of other tables too.
+  // The largest losses pause first. A person who then keeps the paused rows should not have to
+  // keep the few that the same transaction deletes from other tables.
   std::multimap<std::uint64_t, const table_changes::value_type*, std::greater<>> by_loss;
   for (const auto& table : transaction)
     if (loses_rows(table)) by_loss.emplace(table.second.lost(), &table);

@@ -1,6 +1,11 @@
 // Pauses a transaction by which tables would lose too many rows (R4.3). It counts the rows that
 // a table really loses, so rows that are added make up for those that were removed. Every
 // source and target decides that here. Value types; any thread.
+//
+// A `DELETE` without its `WHERE` would otherwise reach every partner at once, and empty the
+// copies from which the rows could be restored. A limit for each transaction is not enough,
+// because a script can delete row by row. So the brake adds up the losses of five to ten
+// minutes. Sources and targets store it, so that a restart does not reset it.
 #pragma once
 
 #include "tools/sync/machines/rows.hpp"
@@ -25,10 +30,11 @@ class brake {
 public:
   static constexpr std::uint64_t interval_ms = 300'000;
 
-  /// The fewest tables because of which the transaction must pause. Empty if it may go on.
+  /// The tables because of which the transaction must pause: those that it empties, and as few
+  /// others as bring the total down to `max_deletes`. Empty if it may go on.
   std::set<std::string> tables_to_pause(const table_changes& transaction,
                                         std::uint64_t max_deletes, std::uint64_t time_ms) const;
-  /// For a transaction that goes on.
+  /// Counts a transaction that goes on.
   void record(const table_changes& transaction, std::uint64_t time_ms);
 
   /// For tally_state.

@@ -34,7 +34,9 @@ step delete_step(const captured_table& table, const row_image& row, value expect
   return {entry_action::remove, table.chain, key_in(table, row), std::move(expect)};
 }
 
-/// A NULL only stands for a value that is not received, unless the application has set it.
+/// The values for a store of the whole row. A table that receives has NULL in the fields that
+/// the account cannot read. Sending that would wipe a value that we have never seen. So such a
+/// NULL is left out, unless the application has put it in place of a value.
 value_map written_values(const captured_table& table, const row_image* before,
                          const row_image& after) {
   auto row = after.values;
@@ -58,6 +60,7 @@ value_map expected_values(const captured_table& table, const row_image& row) {
   return values;
 }
 
+/// The condition for these old values. Without any, the row must at least exist.
 value or_present(value_map expected) {
   return expected.empty() ? value("present") : value(std::move(expected));
 }
@@ -79,7 +82,8 @@ std::optional<step> update_step(const entry& change) {
   return store;
 }
 
-/// R7.1: it keeps what others have added to the counters.
+/// For an entry that wins its conflicts. Counters still send only their differences, or the
+/// store would take back what others have added (R7.1).
 step overwriting_step(const entry& change) {
   auto store = unconditional_store(change);
   if (!change.before || !change.before->problem.empty()) return store;
@@ -92,7 +96,9 @@ step overwriting_step(const entry& change) {
   return store;
 }
 
-/// R3.3: it replaces no value of the chain, and creates no row.
+/// R3.3: sends the values of a column that has become shared. Its condition is that the row
+/// exists, and that these fields are empty. So it replaces no value of the chain, and creates
+/// no row.
 step backfill_step(const entry& change) {
   auto expected =
       change.overwrites() ? value_map() : expected_values(*change.table, *change.after);
@@ -101,7 +107,8 @@ step backfill_step(const entry& change) {
   return store_step(*change.table, change.after->values, or_present(std::move(expected)));
 }
 
-/// R7.9: the other fields are only compared, unless the table overwrites.
+/// R7.9: another writer has inserted the same key, so our first values are added to its
+/// counters. The other fields must agree, unless the entry overwrites.
 step adding_insert_step(const entry& change) {
   const auto& table = *change.table;
   auto store = unconditional_store(change);
@@ -114,7 +121,9 @@ step adding_insert_step(const entry& change) {
   return store;
 }
 
-/// So that an operation has room for the new value. Short ones stay readable for people.
+/// An operation has a limited size, and an update has each changed value twice: the old one is
+/// its condition. So a long old value is replaced by its digest. Short ones stay readable for
+/// people.
 void shorten_condition(const captured_table& table, step& change) {
   constexpr std::size_t max_value_bytes = 4096;
   auto* expected = change.expect.as<value_map>();
@@ -130,6 +139,7 @@ void shorten_condition(const captured_table& table, step& change) {
   std::ranges::sort(*expected, {}, &value_map::value_type::first);
 }
 
+/// The step for a change whose key takes part in no move. Nothing if there is nothing to send.
 /// `theirs`: the row on the chain, if it is known and no earlier step changes it.
 std::optional<step> step_in_place(const entry& change, const chain_row& theirs) {
   const auto& table = *change.table;
@@ -193,8 +203,14 @@ struct row_path {
   bool is_uncertain = false;
 };
 
-/// Gives each row one step for its whole path (R6.3). With a deferrable key, two rows can have
-/// the same key for a moment, so the entries are not replayed one by one.
+/// Builds the steps for rows that change their keys, one step for the whole path of each
+/// (R6.3).
+///
+/// With a deferrable key, `set id = id + 1` first moves row 1 to key 2, while row 2 is still
+/// there. The next entry then moves "row 2", and its key does not tell which of the two is
+/// meant. Replayed one by one, the entries could move one row twice and lose the other. So
+/// `follow` joins entries to paths by their whole images, and `add_steps` sends only where each
+/// row began and ended.
 class move_planner {
 public:
   explicit move_planner(const std::map<row_key, chain_row>& on_chain) : on_chain_(on_chain) {}
@@ -238,8 +254,10 @@ private:
     return found == paths_.end() ? nullptr : &*found;
   }
 
-  /// Whether the old image can also be of a row that no earlier entry has touched. An update in
-  /// place is not of a chain's row with other values: two rows would keep one key.
+  /// A path ends with the old image of this entry. But the row that had this key at the start
+  /// can have equal values. Returns whether the entry may be of that row instead. This is
+  /// impossible if that row has left already, or the chain has none. An update in place is also
+  /// not of a chain's row with other values, because two rows would then keep one key.
   bool may_be_untouched(const entry& change) const {
     const auto& theirs = row_on_chain(change.before->key);
     if (left_at_.contains(change.before->key) || theirs.state != chain_row::presence::present)
@@ -251,7 +269,8 @@ private:
               });
   }
 
-  /// R4.2: an erased row keeps its condition, which then fails.
+  /// Whether the path is sent without a condition. If the chain has erased the row, the
+  /// condition stays and fails, so that the row does not come back (R4.2).
   bool overwrites(const row_path& path) const {
     return path.first->overwrites() && !path.is_uncertain
            && row_on_chain(path.origin->key).state != chain_row::presence::erased;
@@ -276,7 +295,8 @@ private:
         overwrites(path) ? value() : or_present(expected_values(table, *path.origin))));
   }
 
-  /// The chain lets a row wait for its new key until a later step has freed it.
+  /// For a row that the chain has and keeps. The order of the moves does not matter, because
+  /// the chain lets a row wait for its new key until a later step has freed it.
   void add_move(const row_path& path) {
     const auto& table = *path.first->table;
     auto row = written_values(table, path.origin, *path.current);
@@ -294,12 +314,16 @@ private:
       move.action = entry_action::rekey;
       move.old_key = key_in(table, *path.origin);
     }
+    // A person overwrites, and the chain can have a row under the new key that no step moves
+    // away.
     if (path.last->decision == decision::overwrite && !left_at_.contains(target)
         && (!table.may_read || row_on_chain(target).state == chain_row::presence::present))
       path.first->steps.push_back(delete_step(table, *path.current, {}));
     path.first->steps.push_back(std::move(move));
   }
 
+  /// For a row that is new to the chain. Its step goes with the entry that frees its key, if
+  /// that comes later than its own last entry.
   void add_store(const row_path& path) {
     auto* place = path.last;
     if (const auto vacated = left_at_.find(path.current->key);
@@ -327,6 +351,9 @@ void entry::derive_keys() {
   static const row_image none;
   constexpr std::string_view unreferenced = "~";
   const auto &old = before ? *before : none, &now = after ? *after : none;
+  // R7.2 has two orders. A child follows the insert of its parent, and the delete of a parent
+  // follows the changes that end the references to it. The links of the second kind have a
+  // prefix.
   add_new_links(provides, now.identities, old.identities);
   add_new_links(needs, now.parents, old.parents);
   add_new_links(provides, old.parents, now.parents, unreferenced);
@@ -488,6 +515,7 @@ void expect_seen_values(const unit& entries) {
       continue;
     }
     auto expected = *change->seen;
+    // The person has seen the row before this transaction, whose earlier steps change it too.
     for (const auto* earlier : entries) {
       if (earlier == change) break;
       if (earlier->key != change->key || earlier->steps.empty()) continue;
@@ -518,8 +546,11 @@ value_map first_additions(const entry& change) {
   return added;
 }
 
-/// A database that has had the row has lost it, and now inserts the whole sum again. Even with
-/// on_conflict = "local", an insert must not replace what only others have added.
+/// Two writers can insert the same key, such as the first sale of a day, and then both amounts
+/// must count. But if this database has had the row before, it has lost it, and now inserts the
+/// whole sum again. To add that would count it twice. So an insert adds only if all additions
+/// so far were of others. These it must not replace, even with `on_conflict = "local"`.
+/// `create` fails as a conflict if the chain has the row.
 insert_way way_to_insert(const entry& change, const chain_row& row) {
   if (row.state != chain_row::presence::present) return insert_way::create;
   if (row.counted == chain_row::origin::only_others) {

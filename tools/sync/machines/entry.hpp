@@ -1,4 +1,11 @@
 // A row of tally_outbox, and the steps of an operation that it stands for. Pure; any thread.
+//
+// An entry is either a change that was captured, with images of the row before and after it, or
+// a request that an application has written. Partners can change the same row before ours
+// reaches the chain. So the step of a captured change has the old values as its condition, and
+// the chain reports a conflict where a plain store would overwrite the partner's change. An
+// update names only the fields that it has changed, and a counter only its difference, so that
+// other changes merge.
 #pragma once
 
 #include "tools/sync/machines/holds.hpp"
@@ -40,8 +47,9 @@ constexpr auto names_of(entry_action) {
                     "delete", "store",    "call",   "rekey"};
 }
 
-/// Of a person, but `pause` is of the set-up (R7.6), and `yield` is the discard of on_conflict
-/// = "chain". `replace` overwrites only what the person has seen (R4.6).
+/// What is to be done with an entry. A person decides, with two exceptions: the set-up writes
+/// `pause` (R7.6), and `yield` is the discard that `on_conflict = "chain"` makes. `replace`
+/// overwrites only what the person has seen (R4.6).
 enum class decision { none, retry, overwrite, confirm, discard, pause, replace, yield };
 constexpr auto names_of(decision) {
   return std::array{"",        "retry", "overwrite", "confirm",
@@ -61,6 +69,7 @@ struct row_image {
   link_ids parents{};    ///< the rows that it refers to
 };
 
+/// One change or call within an operation of the chain.
 struct step {
   entry_action action = entry_action::store; ///< remove, or one of those after it
   std::string target;                        ///< "contract.table" or "contract.action"
@@ -85,7 +94,7 @@ struct entry {
   std::string transaction{};
   /// SQLite has no transaction ids, but a counter that grows within a connection.
   std::optional<std::uint64_t> change_counter{};
-  std::string operation{};   ///< its id, from the moment that it may have been sent
+  std::string operation{};   ///< its id, as soon as it may have been sent
   std::vector<step> steps{}; ///< of a captured change: only with `operation`
   sync::decision decision = decision::none;
   bool is_split = false;    ///< its transaction does not fit into one operation
@@ -122,6 +131,7 @@ struct entry {
   /// Whether the local table has no row under `key` without this change. The rows of a load
   /// were there before.
   bool adds_row() const { return action == entry_action::insert || !old_key.empty(); }
+  /// Whether a person has seen that the chain has deleted the row, and sends it again (R4.6).
   bool restores_row() const {
     return seen && seen->empty() && old_key.empty()
            && (action == entry_action::update || action == entry_action::load);
@@ -149,7 +159,7 @@ void each_key(const entry& change, const auto& visit) {
     if (!key->empty()) visit(*key);
 }
 
-/// For machines/holds.
+/// The rows and references by which machines/holds orders the entry.
 footprint footprint_of(const entry& change);
 
 /// R7.9: in tables with counters, the numbers of a delete and of the insert of the same key
@@ -169,7 +179,8 @@ std::string whole_of(const entry& part, const std::string& instance);
 /// The time in such an id. Nothing if it is not one of this instance.
 std::optional<std::uint64_t> created_ms_of(std::string_view id, const std::string& instance);
 
-/// R6.5: the keys that a transaction may have inserted before it removed their earlier row.
+/// R6.5: where the key is deferred, a transaction can insert a row, and only then remove the
+/// earlier one with that key. Returns the keys for which that may have happened.
 std::set<row_key> doubled_keys(const unit& entries);
 /// The keys whose rows `build_steps` must know: these, and those between which the unit moves
 /// rows.
@@ -177,9 +188,10 @@ std::set<row_key> moved_keys(const unit& entries);
 /// Whether a row gets a key that another one gives up later. Such a unit cannot be split.
 bool has_overlapping_moves(const unit& entries);
 
-/// R7.8: gives an update in place those of `values` that both of its images lack.
+/// R7.8: the entry of an update that keeps its key leaves out long values that have not
+/// changed. This adds those of `values` that both of its images lack.
 void add_unchanged(entry& change, const value_map& values);
-/// The same from the entries of its row before and after it. `place`: its own.
+/// The same for `entries[place]`, with the values of the other entries of its row.
 void add_unchanged(const unit& entries, std::size_t place);
 
 /// The entry for which no step can be built.
@@ -188,13 +200,16 @@ struct unsendable {
   error why;
 };
 /// Sets the steps of captured changes: new values, with the old ones as their condition.
+/// `on_chain`: the rows that were fetched for `moved_keys` and for inserts with counters.
+/// Returns the entry that prevents it, if there is one.
 std::optional<unsendable> build_steps(const unit& entries,
                                       const std::map<row_key, chain_row>& on_chain);
 /// R4.6: puts the values that a person has seen in place of the old ones in the conditions.
 void expect_seen_values(const unit& entries);
 /// What an insert gives its counters. Empty for other changes.
 value_map first_additions(const entry& change);
-/// R7.9: how such an insert is sent.
+/// R7.9: how such an insert is sent: on condition that the chain lacks the row, as an addition
+/// to the chain's row, or in place of it.
 enum class insert_way { create, add, replace };
 insert_way way_to_insert(const entry& change, const chain_row& row);
 /// The store of the whole new row, without a condition.

@@ -53,10 +53,11 @@ origin origin_of(const database_identity& recorded, const database_identity& her
   const bool has_rival = reported && reported->location != here.location;
   if (recorded.location == here.location) {
     if (!has_rival) return origin::original;
-    // A process on another host would have recorded itself in this database. So another
-    // database has taken over from this one, or claims to have. A file of the state cannot show
-    // that, but it belongs to a log, whose position refuses a database that was left behind
-    // (L3).
+    // We have not moved, but the last report is from elsewhere. A process on another host that
+    // used this database would have recorded its location here. So another database has taken
+    // over from this one, or claims to have. That does not follow if each host has its own
+    // state file. But then the source is a log, and its position refuses a database that was
+    // left behind (L3).
     if (store == identity_store::database) return origin::copy;
   } else if (here.lineage.empty() || recorded.lineage != here.lineage) {
     return origin::copy;

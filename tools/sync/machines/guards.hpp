@@ -40,6 +40,7 @@ struct last_sender {
   activity state = activity::ended;
 };
 
+/// What this database is, compared with the one that has sent so far.
 enum class origin {
   original,
   successor, ///< it takes over, such as after a fail-over
@@ -53,7 +54,13 @@ enum class identity_store {
   host, ///< in a file of the state, of which each standby of the process has its own
 };
 
-/// R5.4. `recorded`: where this database was when it last ran.
+/// R5.4: decides whether this database may send. A copy for tests has the same outbox and the
+/// same account as production, and would send its test data to all partners. A standby after a
+/// fail-over has them too, but must go on without a person. So a database with another name is
+/// a copy. One at another location is a successor only if it has the same lineage, and the
+/// earlier process no longer reports.
+///
+/// `recorded`: where this database was when it last ran. `reported`: see last_sender.
 origin origin_of(const database_identity& recorded, const database_identity& here,
                  const std::optional<last_sender>& reported,
                  identity_store store = identity_store::database);

@@ -1,6 +1,10 @@
 // Decides whether a synchronisation is in order, for every kind of source and target. This is
 // the exit code of `tally sync status` (R6.7). A member of the evidence that nobody has filled
 // in means "unknown", and that is never in order. Pure; any thread.
+//
+// The absence of errors proves nothing. A process that was killed has no conflicts and no
+// rejected rows, while its copy falls behind for days. So the callers only collect evidence,
+// and a sign of life and both lags must be among it.
 #pragma once
 
 #include <array>
@@ -11,8 +15,8 @@
 
 namespace tallymesh::tally::sync {
 
-/// The last three are not reported by a process. A silent one has ended, or hangs, without
-/// saying so. A finished one is the caller itself, at the end of `run --once`.
+/// A process reports one of the first five. `silent`: it has ended, or hangs, without saying
+/// so. `finished`: it is the caller itself, at the end of `run --once`.
 enum class process_state {
   loading,
   running,

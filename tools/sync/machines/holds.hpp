@@ -2,6 +2,12 @@
 // the only unit that waits. Whatever shares a row with it, or refers to one of its rows, waits
 // behind it, and the rest goes on. Every source and target decides that here. The owner stores
 // the held transactions, and enters those that concern its present work. Pure; one thread.
+//
+// Say that A inserts an order and is refused, B changes that order, and C inserts a line that
+// refers to it. If B or C went on, the other side would get a change of a row that it lacks. So
+// each transaction follows the last held one that has changed each of its rows, and all held
+// ones that provide a link that it needs. This gives a graph. A discard follows its edges
+// forward (`with_dependents`), and a group is one of its connected components (`group_of`).
 #pragma once
 
 #include "tools/sync/machines/rows.hpp"

@@ -1,5 +1,10 @@
 // A change of the chain that is still to be applied to a local row. tally_inbox keeps those
 // that must wait, without their values. Value types; any thread.
+//
+// Because the inbox has only keys and names of fields, one row of it stands for any number of
+// changes, and the values are fetched from the node when its turn comes. The sender, a repair
+// and a catch-up also write rows into it, as requests to fetch a row.
+// machines/applying/applier.hpp explains how both kinds are folded and released.
 #pragma once
 
 #include "messages/base/digest.hpp"
@@ -35,15 +40,18 @@ constexpr auto names_of(inbox_status) {
   return std::array{"waiting", "rejected", "paused", "referenced", "behind", "incomplete"};
 }
 
-/// What a person has allowed a delete to do. A row_kind::open_transaction has `many` if some of
-/// its parts were applied without its end (R2.7).
+/// What a delete may do: `many` lets it pass the brake, and `cascade` also lets it change the
+/// rows that refer to its row. Only a person gives the second. A row_kind::open_transaction has
+/// `many` if some of its parts were applied without its end (R2.7).
 enum class consent { none, many, cascade };
 constexpr auto names_of(consent) { return std::array{"none", "many", "cascade"}; }
 
 enum class row_kind {
   local,
   mirrored,
-  /// R2.7: no row, but a large transaction. Each of its parts changes it, and so does its end.
+  /// R2.7: no real row, but a stand-in for a large transaction. Each part changes it with the
+  /// status `incomplete`, and the end with `waiting`. So all parts share a row, and wait as one
+  /// group until the end has come.
   open_transaction,
 };
 
@@ -55,7 +63,8 @@ struct row_change {
   /// Changes with the same one are applied together. In the inbox it names the group.
   std::string transaction{};
 
-  /// R6.3: the row has had this key, so the local row there has its other columns.
+  /// R6.3: the chain's row has moved here from this key. The local table still has it there,
+  /// with its unshared columns.
   row_key origin{};
   bool has_left = false; ///< the local row here has another key on the chain, or none
   /// The chain has deleted the local row, so a move from this key is that of another one.
@@ -74,6 +83,7 @@ struct row_change {
   bool is_emptied = false;      ///< of a referenced row: it has no shared value any more
   bool is_beyond_retry = false; ///< of a referenced row: no consent lets its delete pass
   /// R4.1: a digest of the values that `fields` had on the chain before the row began to wait.
+  /// If the local row still has these, overwriting them needs no copy for undo.
   std::uint64_t replaced = 0;
   /// What it counts as in a page: 1, and 1 more for each 4 KiB of its largest values so far.
   std::uint64_t weight = 1;
@@ -99,7 +109,8 @@ struct row_change {
   }
   /// Whether the local row goes, also if a new one takes its key.
   bool removes_row() const { return is_delete() || !deleted_by.empty(); }
-  /// R4.3: a new row under its key does not make up for these.
+  /// Whether the delete loses values that the chain cannot restore. For the brake, a new row
+  /// under the key does not make up for that (R4.3).
   bool loses_local_columns() const { return has_local_columns && !deleted_by.empty(); }
   const std::string& whole_transaction() const {
     return part_of.empty() ? transaction : part_of;

@@ -18,7 +18,7 @@ remedy remedy_from_local(const differing_row& row) {
   const bool overrules = row.is_named && row.inbox == inbox_state::rejected;
   if (row.inbox != inbox_state::empty && !overrules) return remedy::none;
   if (!row.is_local) return row.is_ours || overrules ? remedy::remove : remedy::none;
-  if (row.on_chain == presence::retired) return remedy::none; // R1.6
+  if (row.on_chain == presence::retired) return remedy::none; // R1.6: it is no difference
   if (row.on_chain == presence::erased) return remedy::withhold;
   return row.on_chain == presence::present ? remedy::write : remedy::insert;
 }
@@ -43,7 +43,7 @@ move_order::move move_order::next(chain_state chain, bool is_last) {
   const bool has_origin = chain.at_origin == presence::present;
   // At the end of a circle that was cut open, the origin already has the first row.
   const bool moves = has_origin && (!is_last || first_waits_);
-  const bool is_erased = // L7
+  const bool is_erased = // L7: a new key must not bring an erased row back
       chain.at_origin == presence::erased || (!has_origin && chain.at_key == presence::erased);
   const bool has_arrived = has_key && !has_origin && !is_erased;
   const move step{.removes_occupant = has_key && !has_arrived && !(moves && may_wait),

@@ -1,13 +1,18 @@
 // Decides what a repair does to a row: for `verify`, for the held groups of a log, and for the
 // advice of `status`. The drivers read both sides and carry the remedy out, through the inbox,
 // the outbox or the streamer. Pure; one thread.
+//
+// To copy one side over the other would destroy data. A row that only the database has may be
+// hidden from the account on the chain, or erased there. A row that only the chain has may be a
+// partner's insert that is still on its way. So a remedy removes or inserts a row only on the
+// evidence that the functions below name.
 #pragma once
 
 #include "tools/sync/machines/streaming/held_rows.hpp"
 
 namespace tallymesh::tally::sync {
 
-/// The side that a repair takes for right.
+/// The side whose rows a repair treats as correct.
 enum class side { chain, local };
 constexpr auto names_of(side) { return std::array{"chain", "local"}; }
 
@@ -31,7 +36,8 @@ enum class inbox_state {
   waits,    ///< the local row is only behind
   rejected, ///< it is behind, and will stay so
 };
-/// R6.3: a row that changes its key is never overruled, because it would be lost under both.
+/// R6.3: a row that changes its key never counts as `rejected`. If a person could overrule it,
+/// it would be lost under both keys.
 inbox_state inbox_state_of(bool is_rejected, bool changes_key);
 
 struct differing_row {
@@ -46,9 +52,10 @@ struct differing_row {
 /// `none`, `write` or `remove`. R1.2: a row that only the database has stays, unless the chain
 /// has deleted it. R1.3: not in a mirror.
 remedy remedy_from_chain(const differing_row& row, bool is_mirror);
-/// It brings no erased row back, and deletes none of another writer. But two writers can each
-/// pass a constraint that the contract lacks, and then one must give way. So a person can
-/// overrule a rejected row by name.
+/// For a repair that treats the database as correct. It brings no erased row back, and deletes
+/// none of another writer. It also leaves a row alone while the inbox has a change for it. But
+/// two writers can each pass a constraint that the contract lacks, and then one must give way.
+/// So a person can overrule a rejected row by name.
 remedy remedy_from_local(const differing_row& row);
 
 // --- The rows of a held group (L5)

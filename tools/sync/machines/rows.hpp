@@ -43,7 +43,9 @@ struct row_key {
   auto operator<=>(const row_key&) const = default;
 };
 
-/// A digest of a table and of values by which other rows refer to one of its rows.
+/// A digest of a table and of values by which other rows refer to one of its rows. Parent and
+/// child derive the same one, so a reference can be followed without reading the database
+/// (R7.2).
 using link_id = std::string;
 using link_ids = std::set<link_id>;
 
@@ -52,7 +54,7 @@ struct chain_row {
   enum class presence {
     unknown, ///< it never existed, or the account may not read it
     present,
-    retired, ///< R1.6
+    retired, ///< the chain has dropped it for its age, which is no delete (R1.6)
     deleted,
     erased,
   };
@@ -66,7 +68,7 @@ struct chain_row {
   bool is_of_this_account = false; ///< which has changed it last
   origin counted = origin::unknown; ///< only if it was asked for
   bool is_erased_later = false;     ///< it existed at the height that was asked for
-  field_names anonymised{};         ///< R4.7
+  field_names anonymised{};         ///< the fields that an erasure has taken from it (R4.7)
 };
 
 inline bool has_values(const chain_row& row, const value_map& values) {

@@ -9,10 +9,13 @@ namespace tallymesh::tally::sync::applying {
 
 namespace {
 
-/// After so many, the transactions of locked rows wait in the inbox, and the others go on. The
-/// other rows stay locked meanwhile, or a busy application would always have one of them.
+/// How often a batch tries to lock rows that the application has locked. Then their
+/// transactions wait in the inbox, and the others go on. We keep the locks that we have between
+/// two attempts. Otherwise a busy application would always have one of the rows.
 constexpr std::size_t max_lock_attempts = 5;
-/// Each rejected row can take others along that refer to it, so a batch could need many.
+/// When a rejected row is left out, the next attempt can fail for rows that refer to it, and so
+/// on. After so many attempts, all rows that are left go to the inbox, where the driver tries
+/// them one group at a time.
 constexpr std::size_t max_write_attempts = 4;
 /// Follows the problem of a row that is cleared.
 constexpr char erased_note[] = "; it is erased, ";
@@ -22,11 +25,13 @@ bool has_value(const value_map& row, const std::string& name, const value& expec
   return found != nullptr && *found == expected;
 }
 
+/// Whether the chain has replaced this very value, in the part of its history that was fetched.
 bool chain_had(const chain_row& row, const std::string& name, const value& local) {
   return std::ranges::any_of(
       row.past, [&](const value_map& past) { return has_value(past, name, local); });
 }
 
+/// The same for a whole row.
 bool chain_had(const chain_row& row, const value_map& local) {
   return std::ranges::any_of(row.past, [&](const value_map& past) {
     return std::ranges::all_of(
@@ -44,7 +49,10 @@ bool is_same_in_inbox(const row_change& left, const row_change& right) {
   return stored(left) == stored(right);
 }
 
-/// Only a confirmed attempt finds out what stops a cascade, so the later ones keep its reason.
+/// A delete waits because other rows refer to its row. A person confirms the cascade, and only
+/// that attempt finds out what stops it. The consent then ends (see `hold`), and the next
+/// automatic retry would replace this reason by the first, vague one. So the reason of a
+/// confirmed attempt is marked, and later attempts keep it.
 violation cause_of_wait(const row_change& change, violation found) {
   const std::string failed = "the last retry has failed: ";
   if (change.confirmed > consent::many) {
@@ -57,13 +65,15 @@ violation cause_of_wait(const row_change& change, violation found) {
   return found;
 }
 
-/// R7.2: whether the local table lacks the row of this held change, or has another with its
-/// key. The rows of a snapshot have no changed fields.
+/// Whether the local table lacks the row of this change until it is applied, or has another
+/// with its key. Rows that refer to it must then wait with it (R7.2). The rows of a snapshot
+/// count as missing; they have no changed fields.
 bool is_missing(const row_change& change) {
   return !change.is_delete() && (change.is_new || change.fields.empty());
 }
 
-/// For row_change::replaced. Fields can be added to it in any order.
+/// For row_change::replaced. It is the XOR of a hash for each field, so a later batch can add
+/// fields without knowing the earlier values.
 std::uint64_t digest_of_values(const value_map& row, const field_names& names) {
   std::uint64_t all = 0;
   for (const auto& name : names) {
@@ -75,6 +85,7 @@ std::uint64_t digest_of_values(const value_map& row, const field_names& names) {
   return all;
 }
 
+/// See row_change::weight.
 std::uint64_t weight_of(const value_map& row) {
   std::size_t size_bytes = 0;
   for (const auto& [name, content] : row)
@@ -89,11 +100,16 @@ bool is_cleared(const row_change& change, inbox_status status) {
   return status == inbox_status::referenced && change.action == change_action::erase;
 }
 
-/// The action for a row that gets a request to fetch it, and has this action already.
+/// A request says only "fetch this row, and treat it so". It comes from a discard, a repair or
+/// a catch-up, or is a change that has lost its values in the inbox. Returns the action for a
+/// row that gets one while it has the action `earlier`. An upsert has its values already, and a
+/// delete needs none. Otherwise a new `keep` always counts, and so does the later one in this
+/// list: `refresh`, `catch_up`, `keep`, `repair`, `withdraw`.
 change_action with_request(change_action earlier, change_action request) {
   using enum change_action;
   if (earlier == upsert) return upsert;
-  // R1.4: the row that the chain has deleted was another one.
+  // R1.4: these two concern a row that the application has inserted. If the chain has deleted a
+  // row under this key, that was another one.
   if (request == keep || request == withdraw) return request;
   if (earlier == remove || earlier == erase || earlier == withdraw) return earlier;
   return earlier == keep && request != repair ? keep : std::max(earlier, request);
@@ -114,7 +130,14 @@ bool takes_delete_back(const row_change& deleted, const row_change& insert) {
                     == digest_of_values(insert.values, insert.fields));
 }
 
-/// Makes one change of two that follow each other.
+/// Folds `later` into `change`, so that applying the result has the effect of applying both.
+/// `later` can be a change of the chain, one that this database has sent (`is_own`), a row of
+/// the inbox (`number` is not 0), or a request (see `with_request`). Moves are left to
+/// `follow_move`.
+///
+/// The fields add up, and each keeps its oldest `before`. The newest action wins, but two facts
+/// outlast it: the local row was erased, or it was deleted (R6.9). In both cases a later insert
+/// must replace that row, and not update it.
 void merge_changes(row_change& change, row_change later) {
   using enum change_action;
   if (change.deleted_by.empty())
@@ -123,7 +146,8 @@ void merge_changes(row_change& change, row_change later) {
     change.deleted_by.clear();
   for (auto& [name, old] : later.before)
     if (!change.fields.contains(name)) put(change.before, name, std::move(old));
-  // The local row has what the application has written.
+  // An update that this database has sent is in the local row already, so its fields need no
+  // write.
   if (!later.is_own || later.is_new || later.is_delete()) change.fields.merge(later.fields);
   if (later.action == upsert) change.anonymised = std::move(later.anonymised);
   if (later.is_own && (later.is_new || later.is_delete()))
@@ -143,7 +167,9 @@ void merge_changes(row_change& change, row_change later) {
                       && !(later.is_own && later.is_new);
   change.is_new = change.is_new || (later.is_new && !later.is_own);
   if (later.action == upsert) change.values = std::move(later.values);
-  // Another row under the key does not bring the deleted one back, so its delete stays paused.
+  // A pause, a rejection or a consent concerned the earlier action. So it ends when a delete
+  // becomes a store, or the reverse. But another row under the key does not bring the deleted
+  // one back, so then the delete stays paused.
   const bool stays_paused = change.status == inbox_status::paused
                             && (later.ends_rekey || change.loses_local_columns());
   if (was_delete != change.is_delete() && !stays_paused) {
@@ -154,7 +180,7 @@ void merge_changes(row_change& change, row_change later) {
   if (later.status == inbox_status::paused || later.kind == row_kind::open_transaction)
     change.status = later.status;
   if (change.status == inbox_status::paused && (was_erased || later.action == erase))
-    change.status = inbox_status::waiting; // R4.2
+    change.status = inbox_status::waiting; // R4.2: an erasure waits for no person
 }
 
 row_change merged(std::span<const row_change> steps) {
@@ -196,6 +222,9 @@ void applier::on(batch_received batch) {
     asked.links.insert(change.parents.begin(), change.parents.end());
     if (change.action == change_action::remove) ++asked.counted[change.key.table];
   }
+  // The brake must know whether the deletes would empty a table (R4.3). To count all its rows
+  // could take long, and one more than it can lose is enough. Each key of the inbox can be a
+  // delete.
   std::erase_if(asked.counted,
                 [](const auto& table) { return table.second < min_emptying_deletes; });
   for (auto& [table, count] : asked.counted)
@@ -209,7 +238,8 @@ void applier::on(batch_received batch) {
 }
 
 /// A batch needs all that the inbox has for a key, and both keys of a row that moves (R6.3).
-/// Returns whether some were missing.
+/// The first answer can name more keys: the other ends of moves, and rows that ours refer to.
+/// In that case this asks again with all of them, and returns true.
 bool applier::reads_linked_rows(const inbox_read& inbox) {
   auto& keys = batch_.asked.keys;
   const auto known = keys.size();
@@ -222,6 +252,7 @@ bool applier::reads_linked_rows(const inbox_read& inbox) {
   return keys.size() > known;
 }
 
+/// Builds the tasks, and holds those that must wait whatever the local rows are.
 void applier::on(inbox_read inbox) {
   TALLYMESH_INVARIANT(batch_.now == phase::reading_inbox);
   if (reads_linked_rows(inbox)) return;
@@ -246,7 +277,8 @@ void applier::on(inbox_read inbox) {
     const auto& origin = row.change.origin;
     const bool may_go_alone =
         row.is_erased() && (origin.empty() || batch_.tasks.contains(origin));
-    // R2.7, R4.3
+    // A large transaction waits for its end (R2.7), and a paused delete for a person (R4.3). A
+    // row of a group waits unless this batch releases the whole group.
     if (status == inbox_status::incomplete
         || (status == inbox_status::paused && !row.stored.empty())
         || (!may_go_alone && std::ranges::any_of(row.stored, is_unreleased)))
@@ -259,6 +291,9 @@ void applier::on(inbox_read inbox) {
   fetch();
 }
 
+/// Folds in the rows of the inbox, which are older than the changes of the batch. Each group
+/// counts as one transaction. A row without a group counts as one of its own, and so does each
+/// row of a page.
 void applier::add_stored(std::vector<row_change> changes) {
   std::map<std::pair<std::string, row_key>, batch_order::transaction_id> groups;
   const auto group_of = [&](const row_change& change) {
@@ -269,7 +304,9 @@ void applier::add_stored(std::vector<row_change> changes) {
     return group->second;
   };
   std::ranges::for_each(changes, group_of); // in the order of the inbox
-  // R1.4: a delete can be stored after a request that came while its batch was running.
+  // R1.4: a discard can add its request while a batch runs that then stores a delete of the
+  // same key. The request has the lower number, but the delete must not replace it. So deletes
+  // are folded first.
   std::stable_partition(changes.begin(), changes.end(),
                         [](const row_change& change) { return change.is_delete(); });
   for (auto& change : changes) {
@@ -284,7 +321,9 @@ void applier::add_stored(std::vector<row_change> changes) {
   }
 }
 
-/// The database has its own transactions already, and an erasure belongs to none (R4.2).
+/// Folds in one transaction of the chain. A change that this database has sent needs no write,
+/// and matters only if an earlier change of its row is still to be applied. Neither it nor an
+/// erasure (R4.2) becomes a member of the transaction, so they never wait for its other rows.
 void applier::add_received(std::span<row_change> transaction) {
   const auto id = batch_.transactions.add(transaction.front().transaction, false);
   brake_transaction(transaction, id);
@@ -295,6 +334,7 @@ void applier::add_received(std::span<row_change> transaction) {
   }
 }
 
+/// Asks the brake, and tells it which tables the transaction would leave empty.
 std::set<std::string> applier::tables_to_pause(table_changes transaction,
                                                std::uint64_t time_ms) const {
   for (auto& [table, change] : transaction)
@@ -306,6 +346,8 @@ std::set<std::string> applier::tables_to_pause(table_changes transaction,
 
 /// R4.3: a transaction meets the brake when it arrives, so that it does not matter how long it
 /// then waits for other reasons. The parts of a large one meet it together, in `brake_writes`.
+///
+/// Deletes that pass get consent::many, so that they are not counted a second time.
 void applier::brake_transaction(std::span<row_change> transaction,
                                 batch_order::transaction_id id) {
   const auto is_counted = [&](const row_change& change) {
@@ -339,6 +381,8 @@ void applier::brake_transaction(std::span<row_change> transaction,
     }
 }
 
+/// Adds a change to the task of its key. `id`: the transaction that it waits with, if there is
+/// one.
 void applier::fold(row_change later, std::optional<batch_order::transaction_id> id) {
   const auto [place, is_first] = batch_.tasks.try_emplace(later.key);
   auto& row = place->second;
@@ -354,7 +398,7 @@ void applier::fold(row_change later, std::optional<batch_order::transaction_id> 
     row.transactions.push_back(*id);
     auto& changes = batch_.transactions.changes_of(*id);
     changes.rows.insert(changes.rows.end(), later.key);
-    changes.needs.merge(later.parents); // R7.2
+    changes.needs.merge(later.parents); // R7.2: it waits while one of its parents does
     if (is_missing(later))
       changes.provides.insert(later.identities.begin(), later.identities.end());
   }
@@ -374,7 +418,10 @@ void applier::fold(row_change later, std::optional<batch_order::transaction_id> 
   merge_changes(row.change, std::move(later));
 }
 
-/// R4.1: what the local row has of its own update is on the chain, and needs no copy.
+/// A value that we overwrite needs a copy for undo unless the chain had it (R4.1), which
+/// `plan_update` tells by `change.before`. But an update of this database has changed the local
+/// row since then, and has reached the chain. So `before` follows that update: it gets the new
+/// value, or for a counter the same addition.
 void applier::follow_own_update(row_change& change, const row_change& own) const {
   for (auto& [name, expected] : change.before) {
     const auto *old = find(own.before, name), *now = find(own.values, name);
@@ -389,7 +436,16 @@ void applier::follow_own_update(row_change& change, const row_change& own) const
   }
 }
 
-/// R6.3. `row` has the state before the change, unless that is its first one.
+/// Keeps track of which local row the chain's row under this key is (R6.3).
+///
+/// The chain shows a new key as a delete (with `new_key`) and a store (with `ends_rekey`). If
+/// we applied these, the row would lose its unshared columns and children. A row can also move
+/// several times before it is applied: after 1 to 2 and 2 to 3, key 3 must have the `origin` 1,
+/// and key 1 `has_left`. So each delete passes the origin on to its store, through
+/// `batch_.moving`. A row that was inserted after the local one had left, or was deleted, gets
+/// no origin.
+///
+/// `row` has the state before the change, unless that is its first one.
 void applier::follow_move(task& row, const row_change& later) {
   auto& change = row.change;
   if (later.number != 0) { // the inbox has what earlier batches have found
@@ -425,7 +481,9 @@ void applier::follow_move(task& row, const row_change& later) {
     if (later.action == change_action::erase) row.last_deleted.reset();
     const auto former = batch_.tasks.find(std::exchange(change.origin, {}));
     if (later.action != change_action::erase || former == batch_.tasks.end()) return;
-    auto& [key, left] = *former; // R4.2: the local row is still there
+    // R4.2: the row is erased under its new key, but the local table still has it under the
+    // old one. So the erasure takes the place of the move there.
+    auto& [key, left] = *former;
     left.has_erasure = true;
     if (!std::exchange(left.change.has_left, false)) return;
     if (left.change.is_delete()) left.change.action = change_action::erase;
@@ -442,6 +500,9 @@ void applier::follow_move(task& row, const row_change& later) {
   }
 }
 
+/// Normally only later transactions wait for earlier ones. But if the changes of a row cannot
+/// be applied one by one, only its final state is known. To write that for the first
+/// transaction would show a part of the last. So all transactions of such a row wait together.
 void applier::tie_transactions() {
   auto& transactions = batch_.transactions;
   for (auto& [key, row] : batch_.tasks) {
@@ -469,8 +530,10 @@ void applier::tie_transactions() {
   }
 }
 
-/// R1.2: while a delete has waited, the application can have sent a new row with that key. If
-/// the account cannot see that one, only the history tells it from no row.
+/// R1.2: while a delete has waited, the application can have sent a new row with that key,
+/// which the delete must spare. A fetch normally shows that row. But if the account may not see
+/// it, the node answers as if there were none. Then only a delete in the row's history counts
+/// as proof.
 bool applier::needs_proof_of_delete(const task& row) const {
   const auto& change = row.change;
   return change.kind == row_kind::local && change.action == change_action::remove
@@ -513,6 +576,9 @@ void applier::on(rows_fetched answer) {
 
 // --- From tasks to writes
 
+/// Asks for the local rows that are to be written, except those that this database transaction
+/// has locked already. A row that can be deleted or replaced needs the stronger lock. Rows of
+/// mirrors are not read, but their transaction begins here too.
 void applier::lock() {
   lock_rows request;
   bool has_work = false;
@@ -543,7 +609,9 @@ void applier::on(rows_locked answer) {
   const bool has_locked = std::ranges::any_of(answer.rows, [](const auto& row) {
     return row.second.state == local_row::presence::locked;
   });
-  // E3: an entry was given up after the inbox was read, so what it asks for is not folded in.
+  // E3: the sender can give up an entry after we have read the inbox. The outbox then no longer
+  // stops us, but the request that the sender has stored is not folded into the task. So such a
+  // row counts as locked, and waits for a later batch.
   for (const auto& [number, key] : answer.inbox)
     if (std::ranges::count(batch_.tasks.at(key).stored, number, &row_change::number) == 0)
       answer.rows.at(key).state = local_row::presence::locked;
@@ -564,7 +632,10 @@ void applier::on(rows_locked answer) {
   effects_.emplace_back(std::move(request));
 }
 
-/// A row that loses its later steps to a held transaction needs another write.
+/// Gives each task its write, or holds it. Holding a row holds other transactions, so rows that
+/// were planned already can lose their later steps and need another write. The brake can hold
+/// more rows, once it is clear which deletes are left. So this repeats until no more
+/// transactions begin to wait.
 void applier::plan_all() {
   bool is_settled = false;
   do {
@@ -582,7 +653,9 @@ void applier::plan_all() {
   batch_.local.clear();
 }
 
-/// R1.3. A row that must wait loses its erased values all the same (R4.2).
+/// A mirror has no local changes and no local columns. So its row is written whole, or removed
+/// if the account cannot see it on the chain (R1.3). A row that must wait loses its erased
+/// values all the same (R4.2).
 void applier::plan_mirrored(task& row) {
   const auto& change = row.change;
   if (!row.held && change.needs_values() && !row.fetched.problem.empty())
@@ -598,6 +671,8 @@ void applier::plan_mirrored(task& row) {
                  change.needs_values() ? row.fetched.values : change.values};
 }
 
+/// Decides what happens to one row of the application, which is locked: a write, a hold, or
+/// nothing.
 void applier::plan(task& row, const local_row& local) {
   using enum row_write::kind;
   auto& change = row.change;
@@ -606,11 +681,12 @@ void applier::plan(task& row, const local_row& local) {
   if (change.needs_values()) change.values = row.fetched.values;
   if (change.needs_values()) change.anonymised = row.fetched.anonymised;
   const auto targets = has_unsent ? with_unsent(row, local) : std::nullopt;
-  // E3. An erasure waits only if the local row can be a new one (R4.2).
+  // E3: a row with unsent changes waits, unless they commute with the chain's change. An
+  // erasure waits for them only if the local row can be a new one (R4.2).
   if (local.state == local_row::presence::locked
       || (is_erasure ? local.unsent == local_row::outbox::created : has_unsent && !targets))
     return hold(row, inbox_status::waiting);
-  if (local.state == local_row::presence::duplicated) // R7.10
+  if (local.state == local_row::presence::duplicated) // R7.10: no index prevents that
     return hold(row, inbox_status::rejected,
                 "several rows of the database have this key; leave one of them");
   row.has_unsent = has_unsent && is_erasure;
@@ -632,7 +708,8 @@ void applier::plan(task& row, const local_row& local) {
     return plan_missing(row, local);
   if (change.needs_values() && !row.fetched.problem.empty())
     return hold(row, inbox_status::rejected, row.fetched.problem);
-  // The other row may be one that is deleted now, as when only the case of a key changes.
+  // A collation can take "a" and "A" for one key. If only the case of a key changes, this batch
+  // deletes the other row, and the insert will pass. Without a delete, it cannot.
   if (local.state == local_row::presence::ambiguous && !batch_.has_deletes)
     return hold(row, inbox_status::rejected,
                 "the database takes the key of another row for the same");
@@ -697,7 +774,9 @@ std::optional<value_map> applier::with_unsent(const task& row, const local_row& 
   return values;
 }
 
-/// R6.3. If either row is held, `hold_dependents` takes the writes back.
+/// Connects the two writes of each row that moves (R6.3). The write under the new key learns
+/// where to read the unshared columns. The one under the old key learns that its row lives on,
+/// and needs no copy for undo. If either row is held, `hold_dependents` takes the writes back.
 void applier::carry_moved_rows() {
   const auto& local = batch_.local;
   for (auto& [key, row] : batch_.tasks) {
@@ -717,6 +796,13 @@ void applier::carry_moved_rows() {
   }
 }
 
+/// Writes only the fields that the chain has changed (R1.1). A catch-up does not know which
+/// these are. It replaces NULL, and values that the chain once had; any other may be the
+/// application's, so it stays, and the table must be compared (R1.5).
+///
+/// An overwritten value gets a copy for undo unless the chain had it (R4.1). A new change shows
+/// that by its `before`. One from the inbox has only a digest of these values, so there all
+/// must match.
 void applier::plan_update(task& row, const local_row& local, const value_map& targets) {
   const auto& change = row.change;
   auto sent = local.values; // R4.1: a counter keeps its unsent additions, so they need no copy
@@ -732,13 +818,14 @@ void applier::plan_update(task& row, const local_row& local, const value_map& ta
   for (const auto& [name, target] : targets) {
     const auto* present = find(local.values, name);
     if (present != nullptr && *present == target) continue;
-    const bool is_anonymised = change.anonymised.contains(name); // R4.7
+    // R4.7: a placeholder stands for the missing value, and erased values get no copy.
+    const bool is_anonymised = change.anonymised.contains(name);
     if (is_anonymised && present != nullptr
         && options_.is_placeholder(change.key.table, name, *present))
       continue;
-    const bool is_outdated = row.catches_up && present != nullptr // R1.5
+    const bool is_outdated = row.catches_up && present != nullptr
                              && (present->is_null() || chain_had(row.fetched, name, *present));
-    if (!change.fields.contains(name) && !is_outdated) { // R1.1
+    if (!change.fields.contains(name) && !is_outdated) {
       row.differs = row.differs || row.catches_up;
       continue;
     }
@@ -747,7 +834,7 @@ void applier::plan_update(task& row, const local_row& local, const value_map& ta
         present != nullptr
         && (present->is_null() || has_value(change.before, name, *find(sent, name))
             || (is_as_before && stored->fields.contains(name)));
-    if (!is_of_chain && !is_anonymised) write.copied.insert(name); // R4.1
+    if (!is_of_chain && !is_anonymised) write.copied.insert(name);
   }
   write.copies_in_doubt =
       !change.anonymised.empty() && std::ranges::none_of(write.copied, [&](const auto& name) {
@@ -756,6 +843,9 @@ void applier::plan_update(task& row, const local_row& local, const value_map& ta
   if (!write.values.empty()) row.write = std::move(write);
 }
 
+/// For a request whose fetch has found no row on the chain. That alone proves no delete: the
+/// row can be hidden from the account, or may never have been sent.
+///
 /// R1.2: the row stays, unless the chain has deleted it, and either had exactly this row or a
 /// person has asked for a repair. It also goes if its insert was discarded.
 void applier::plan_missing(task& row, const local_row& local) {
@@ -785,6 +875,7 @@ void applier::plan_missing(task& row, const local_row& local) {
   plan(row, local);
 }
 
+/// Whether the planned write loses a row that neither the brake nor a person has let pass.
 bool applier::is_unconfirmed_delete(const task& row) const {
   using enum row_write::kind;
   return row.write
@@ -806,7 +897,8 @@ table_changes applier::unbraked_changes() const {
   return changes;
 }
 
-/// R4.3
+/// R4.3, for the deletes that `brake_transaction` could not judge. A page has only a part of
+/// its group, so there the driver adds up commit::unbraked, and asks the brake itself.
 void applier::brake_writes() {
   if (batch_.input.is_page) return;
   const auto paused = tables_to_pause(unbraked_changes(), batch_.input.time_ms);
@@ -833,7 +925,8 @@ void applier::on(rows_written answer) {
     return finish();
   }
   effects_.emplace_back(roll_back{});
-  for (auto& [key, found] : answer.violations) // R2.4, R2.5
+  // R2.4, R2.5: the rejected rows wait with their transactions, and the rest is tried again.
+  for (auto& [key, found] : answer.violations)
     reject(batch_.tasks.at(key), std::move(found));
   hold_dependents();
   if (++batch_.write_attempts >= max_write_attempts) {
@@ -847,13 +940,16 @@ void applier::on(rows_written answer) {
   lock();
 }
 
+/// Holds a row whose write the database has refused. If the row was held already, the write was
+/// only to remove its erased values.
 void applier::reject(task& row, violation found) {
   if (row.held && row.write && row.write->action != row_write::kind::clear) {
     row.rejects_removal = true;
     if (row.held != inbox_status::waiting && row.held != inbox_status::behind) return;
   }
   if (found.is_referenced()) found = cause_of_wait(row.change, std::move(found));
-  // The table may well take the values that the row had before its last transaction.
+  // We have written only the result of all steps, and the table may well take the values that
+  // the row had before its last transaction. So at first only that transaction waits.
   if (!row.held && !row.steps.empty() && row.applied_steps == row.steps.size()
       && row.transactions.front() != row.transactions.back()) {
     row.of_last_step = std::move(found);
@@ -863,10 +959,12 @@ void applier::reject(task& row, violation found) {
   row.change.is_beyond_retry = found.cause == violation::kind::beyond_retry;
 }
 
+/// Makes the row wait with all its steps. Call `hold_dependents` afterwards.
 void applier::hold(task& row, inbox_status status, std::string problem) {
   if (row.applied_steps < row.steps.size()) row.change = merged(row.steps);
   row.applied_steps = row.steps.size();
-  // The cause can have been in a step that a later one replaces.
+  // These two statuses ask a person about a delete. If a later step has taken that delete back,
+  // there is nothing to ask.
   if ((status == inbox_status::referenced || status == inbox_status::paused)
       && !row.change.removes_row())
     status = inbox_status::waiting;
@@ -879,11 +977,13 @@ void applier::hold(task& row, inbox_status status, std::string problem) {
   row.write.reset();
 }
 
-/// R2.6: a held row holds its transactions, and these hold their other rows. Returns whether a
-/// transaction has begun to wait.
+/// R2.6: a held row holds its transactions, and these hold their other rows. A row whose first
+/// transactions go on keeps the steps of these. Returns whether a transaction has begun to
+/// wait.
 bool applier::hold_dependents() {
   auto& transactions = batch_.transactions;
-  // R6.3: what is erased under its old key is another row, so the local one waits for its move.
+  // R6.3: the local row has left its key, and the chain has then erased another row there. An
+  // erasure does not wait, but this one would remove the row whose move is held. So it must.
   for (const auto& [key, row] : batch_.tasks)
     if (const auto former = batch_.tasks.find(row.change.origin);
         row.held && former != batch_.tasks.end() && former->second.change.has_left
@@ -910,7 +1010,9 @@ bool applier::hold_dependents() {
   return true;
 }
 
-/// Leaves the row in the inbox, or the steps that it has not applied.
+/// Leaves the row in the inbox, or the steps that it has not applied. Its values are dropped,
+/// so an upsert becomes a request to fetch them. The new row of the inbox replaces those in
+/// `row.stored`. If it would equal the only one, that stays, and is taken out of `row.stored`.
 void applier::store_held(task& row, commit& done) {
   const bool keeps_erased_row =
       row.is_erased() && !row.write; // R4.2: a lock has prevented its delete
@@ -918,7 +1020,8 @@ void applier::store_held(task& row, commit& done) {
                          : merged(std::span(row.steps).subspan(row.applied_steps));
   if (change.status != inbox_status::paused) // R4.3: only a person ends that
     change.status = row.held.value_or(inbox_status::behind);
-  // A batch that has not come to its writes has not shown that the table would take the row.
+  // The row was rejected earlier, and this batch has held it before any write was tried.
+  // Nothing shows that the table would take it now, so it keeps its status and its problem.
   if (const auto* stored = row.stored.empty() ? nullptr : &row.stored.front();
       stored != nullptr && batch_.write_attempts == 0 && !batch_.input.is_page
       && !row.is_erased()
@@ -962,7 +1065,7 @@ void applier::store_held(task& row, commit& done) {
       stored.transaction = done.merged.at(stored.transaction);
   }
   change.replaced ^= digest_of_values(change.before, new_fields);
-  // A digest must not outlast erased values (R4.2, R4.7).
+  // A digest would confirm a guess of erased values, so it goes with them (R4.2, R4.7).
   if (row.stored.size() > 1 || row.is_erased() || !change.anonymised.empty())
     change.replaced = 0;
   if (row.stored.size() == 1 && !batch_.input.is_page) {
@@ -970,7 +1073,8 @@ void applier::store_held(task& row, commit& done) {
     const bool is_restated = std::set{stored.status, change.status}
                              == std::set{inbox_status::waiting, inbox_status::behind};
     if (is_restated) stored.status = change.status;
-    // Rewriting it could lose a decision that is made at this moment.
+    // A person can be updating this row of the inbox right now. If we replaced it without need,
+    // that decision would be lost.
     if (is_same_in_inbox(stored, change)) {
       if (is_restated) done.new_statuses[change.status].push_back(stored.number);
       return row.stored.clear();
@@ -1001,7 +1105,8 @@ void applier::finish() {
     TALLYMESH_INVARIANT(!row.write || !row.held || row.is_erased()
                         || row.write->action == row_write::kind::clear);
     done.has_erased = done.has_erased || row.is_erased();
-    // R6.2: a change that is on its way can store the erased row again.
+    // R6.2: the erasure has not waited for an unsent change, which can store the row on the
+    // chain again. The table would then lack it, so the row is fetched after that change.
     if (row.has_unsent && !row.held) done.held.push_back({key, change_action::refresh});
     if (row.differs) done.differing.insert(key.table);
     done.written += row.write && !row.held ? 1 : 0;

@@ -1,12 +1,38 @@
-// Applies changes of the chain to the application's tables, one batch at a time: events in,
-// effects out (RULES.md). Effects are carried out in order. The last one is either `commit`, or
-// its answer is the next event. After any failure the transaction is rolled back, and the next
-// event is batch_received. Pure; one thread.
+// Decides how changes of the chain are applied to the application's tables, one batch at a
+// time: events in, effects out (RULES.md). targets/tables/applier_driver carries the effects
+// out. Pure; one thread.
+//
+// Replaying the changes would not do, because the application writes the same rows. Say that a
+// partner sets the quantity of an order to 12. Our application has just set it to 8, and that
+// change is still in the outbox. If we wrote 12 now, the 8 would be gone before its conflict is
+// decided. So the partner's change waits in the inbox (E3). The rest of its transaction must
+// wait too, or readers would see half of it, and so must later transactions on the same rows
+// (R2.6).
 //
 // A transaction is the only unit that waits. The inbox has no values, so it cannot keep two
 // changes of one row apart. Therefore the transactions that wait for each other form a group: a
 // set of keys, which each later transaction joins whole if it touches one of them. A group is
 // released at once, with the values that its rows have at the height of that batch.
+//
+// A batch goes through these phases, and skips those that have nothing to do:
+//
+//   reading_inbox  Folds what the inbox has for a key, and its new changes, into one `task`.
+//   fetching       Asks the node for the rows whose values the batch lacks.
+//   locking        Locks and reads the local rows. Then each task gets a write, or is held.
+//   writing        If the database rejects rows, rolls back, holds their transactions, and
+//                  returns to `locking` with the others.
+//   idle           After `commit`, which also stores the held rows in the inbox.
+//
+// Effects are carried out in order. The last one is either `commit`, or its answer is the next
+// event. After any failure the transaction is rolled back, and the next event is
+// batch_received.
+//
+// Invariants:
+// - Nothing is remembered between batches. All that must last is in `commit`.
+// - A row of the application is written only after lock_rows, in the same transaction.
+// - A row that is held stays held for the rest of the batch. It is not written, except to
+//   remove erased values (R4.2).
+// - A batch commits at most one write for a key, and puts no values into the inbox.
 #pragma once
 
 #include "tools/sync/machines/applying/batch_order.hpp"
@@ -27,7 +53,8 @@ struct local_row {
     ambiguous,  ///< the database takes the key of another row for this one
     duplicated, ///< several rows have the key (R7.10)
   };
-  /// Its captured changes that the chain did not have at the height of the batch.
+  /// Its captured changes that the chain did not have at the height of the batch. `created`:
+  /// one of them may have put a new row under this key.
   enum class outbox { none, changed, created };
 
   presence state = presence::absent;
@@ -80,7 +107,8 @@ struct violation {
 
 // --- Events
 
-/// The changes of whole blocks in their order, rows of a snapshot, or keys to look at again.
+/// The changes of whole blocks in their order, rows of a snapshot, or keys of the inbox that
+/// are to be tried again.
 struct batch_received {
   std::vector<row_change> changes;
   std::set<row_key> inbox_keys{};
@@ -97,6 +125,7 @@ struct batch_received {
   std::uint64_t time_ms = 0; ///< of the newest block
 };
 
+/// The answer to read_inbox.
 struct inbox_read {
   std::vector<row_change> changes; ///< ascending
   std::set<row_key> linked{};      ///< see read_inbox::moves
@@ -135,7 +164,7 @@ struct read_inbox {
   enum class reach { none, one_step, all } moves = reach::one_step;
 };
 
-/// As they were at the height of the batch.
+/// Reads rows from the node, as they were at the height of the batch.
 struct fetch_rows {
   struct request {
     row_key key;
@@ -152,19 +181,21 @@ struct lock_rows {
   std::set<row_key> deleted{}; ///< these need an exclusive lock
 };
 
-/// As a replica would, and with the constraints checked at the end (R2.1 to R2.4).
+/// Writes the rows as a replica would, and checks the constraints at the end (R2.1 to R2.4).
 struct write_rows {
   std::vector<row_write> writes;
 };
 
 struct roll_back {};
 
-/// Together with the cursor (E4). There is a transaction only if lock_rows has begun one.
+/// Changes the inbox, and commits that together with the written rows and the cursor (E4). A
+/// transaction is already open only if lock_rows has begun one.
 struct commit {
   std::vector<std::uint64_t> resolved{}; ///< to be removed from the inbox
   std::vector<row_change> held{};        ///< to be appended to it
   std::set<std::string> differing{};     ///< tables that are to be compared (R6.2)
-  /// Rows of the inbox that only become a cause, or cease to be one. So they keep their age.
+  /// Rows of the inbox that only change between `waiting` and `behind`. They are updated in
+  /// place, so that they keep their age.
   std::map<inbox_status, std::vector<std::uint64_t>> new_statuses{};
   std::map<std::string, std::string> merged{}; ///< groups of the inbox, and their new names
   brake deletes{};
@@ -203,15 +234,20 @@ public:
 private:
   enum class phase { idle, reading_inbox, fetching, locking, writing };
 
-  /// All that is to be done to one row.
+  /// All that is to be done to one key. `change` is the net effect of its rows of the inbox and
+  /// of its changes in this batch.
   struct task {
     row_change change;
     std::vector<row_change> stored{};                        ///< its rows of the inbox
     std::vector<batch_order::transaction_id> transactions{}; ///< of each change, ascending
-    /// Its changes, if there are several, and the first ones can be applied without the others.
-    /// Then `change` has only `applied_steps` of them, unless the row is held.
+    /// Say that two transactions change this row, and only the second must wait, because of
+    /// another row. The first can still be applied if we know the values in between. So the
+    /// changes are also kept one by one, if there are several and `is_separable`. `change` then
+    /// has only the first `applied_steps` of them, unless the row is held.
     std::vector<row_change> steps{};
     std::size_t applied_steps = 0;
+    /// Why the table has rejected the result of all steps. The earlier ones are then tried
+    /// alone.
     std::optional<violation> of_last_step{};
     /// R6.9: the transaction of its last delete, and which local row the key had until then.
     struct deleted_row {
@@ -220,25 +256,26 @@ private:
       bool was_deleted = false;
     };
     std::optional<deleted_row> last_deleted{};
-    bool is_separable = true;
-    std::size_t order = 0; ///< of its last change
-    bool catches_up = false;
-    bool is_vacated = false;        ///< see batch_received
-    bool has_erasure = false;       ///< also if a later change has replaced it
+    bool is_separable = true; ///< all its changes are self-contained; see is_self_contained
+    std::size_t order = 0;    ///< of its last change
+    bool catches_up = false;  ///< one of its changes is a change_action::catch_up
+    bool is_vacated = false;  ///< see batch_received
+    bool has_erasure = false; ///< also if a later change has replaced it
     bool is_inserted_again = false; ///< see rows_fetched
     bool has_unsent = false;        ///< an erasure goes ahead of a local change
     chain_row fetched{};
     std::optional<row_write> write{};
     std::optional<inbox_status> held{}; ///< stays for the rest of the batch
-    bool differs = false;
-    bool rejects_removal = false; ///< of an erased row of a mirror that waits
+    bool differs = false;               ///< the local row stays unlike the chain's (R6.2)
+    /// The row is erased and held in a mirror, and the database has refused its delete too.
+    bool rejects_removal = false;
 
     bool needs_fetch() const {
       return change.kind != row_kind::open_transaction && !is_vacated
              && (change.needs_values() || catches_up
                  || (change.is_delete() && !stored.empty()));
     }
-    /// R4.2: it waits for no other row.
+    /// Whether an erasure concerns the local row. It then waits for no other row (R4.2).
     bool is_erased() const {
       return has_erasure || change.was_erased || change.action == change_action::erase;
     }
@@ -289,8 +326,8 @@ private:
     read_inbox asked{};
     std::map<std::string, std::uint64_t> table_sizes{};
     std::set<std::string> locked_tables{};
-    std::map<row_key, row_key>
-        moving{}; ///< by new key, the origins of rows that have not arrived
+    /// Rekeys whose delete is folded in, but not yet their store: by new key, the origin.
+    std::map<row_key, row_key> moving{};
     std::map<row_key, task> tasks{};
     batch_order transactions{};
     std::map<row_key, local_row> local{}; ///< what the present database transaction has found

@@ -17,9 +17,10 @@ void batch_order::hold(transaction_id id) {
   if (!std::exchange(transactions_[id].waits, true)) has_new_holds_ = true;
 }
 
-/// Holds spread forward through common rows, and backward through ties. A writer could build a
-/// batch in which they turn around at each transaction. So after a few turns, all transactions
-/// with a common row count as tied, which leaves only the references to follow.
+/// Holds spread forward through common rows, and backward through ties, and each change of
+/// direction costs a pass over the batch. A writer could build a batch that needs a pass for
+/// each transaction. So after a few passes we hold all that is connected with a waiting
+/// transaction. That can hold more than necessary, but never less.
 bool batch_order::hold_dependents() {
   constexpr int max_exact_turns = 8;
   if (!has_new_holds_) return false;
@@ -59,7 +60,9 @@ bool batch_order::hold_tied_ones() {
   return has_held;
 }
 
-/// A group keeps the first name that it has in the inbox, so that few rows are renamed.
+/// A group keeps the first name that it has in the inbox, so that few rows are renamed. A new
+/// one is named by a digest of a transaction and a row. Transactions that all change the same
+/// single row need no name, because the key keeps them together.
 void batch_order::name_groups() {
   names_.clear();
   for (transaction_id id = 0; id < transactions_.size(); ++id) {

@@ -2,6 +2,11 @@
 // RULES.md). A group of the inbox counts as one transaction, which comes before those of the
 // chain. A transaction that has begun to wait does so for the rest of the batch. Pure; one
 // thread.
+//
+// Say that A changes row 1, B rows 1 and 2, and C row 3. If row 1 is locked, A waits, and B
+// with it. If row 2 is locked, only B waits, provided that we know the values that A has left
+// in row 1. Otherwise A is tied to B, and waits too. C goes on in all cases. So holds spread to
+// later transactions by machines/holds, and to earlier ones by ties.
 #pragma once
 
 #include "tools/sync/machines/holds.hpp"
@@ -15,8 +20,8 @@ public:
   /// In the order of their commits. `name`: empty for a single row that belongs to none.
   transaction_id add(std::string name, bool is_stored);
   footprint& changes_of(transaction_id id) { return transactions_[id].changes; }
-  /// The earlier one cannot be applied without the later one, because the values that their
-  /// common row had in between are not known.
+  /// Makes the earlier transaction wait whenever the later one does. That is needed if the
+  /// values that their common row had in between are not known.
   void tie(transaction_id earlier, transaction_id later);
 
   void hold(transaction_id id);
