@@ -68,6 +68,9 @@ std::string granted_rows(const std::vector<contracts::grantee>& list,
   return join(rows, std::identity());
 }
 
+/// A digest of what the account may read of the table. It must change with that, because old
+/// lines then have too much or too little (F4). But each change costs a reload, so the rights
+/// of others are left out.
 std::string visibility_of(const contracts::table& declared, const client::session& session) {
   const auto account = client::principal_of(session);
   std::vector parts{granted_rows(declared.readers, account.actor())};

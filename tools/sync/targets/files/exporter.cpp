@@ -41,8 +41,8 @@ public:
     return commit_all();
   }
 
-  /// A report that fails is left out: the gateway notices the silence. So is that of a second
-  /// process, which would replace that of the writer.
+  /// A report that fails is not repeated, because the gateway notices the silence. A second
+  /// process sends none, because it would replace that of the writer.
   void send_report(const char* state, const std::string& problem) {
     if (is_second_) return;
     if (const auto head = head_height(chain_.node, false)) head_ = *head;
@@ -64,7 +64,8 @@ private:
   using steady = std::chrono::steady_clock;
   using writer_span = std::span<table_writer* const>;
 
-  /// A person can delete their files at any time.
+  /// The tables that still have files in `_lost` (F6). It asks the store, because a person can
+  /// delete these files at any time.
   std::set<std::string> tables_with_lost_changes() {
     std::set<std::string> tables;
     for (const auto& writer : writers_) {
@@ -119,6 +120,7 @@ private:
     return lowest;
   }
 
+  /// An erasure shortens the interval, except in a table that is still catching up.
   std::chrono::seconds commit_interval() const {
     const std::chrono::seconds usual(file_.files->flush_seconds);
     const bool is_urgent = std::ranges::any_of(readable_, [&](const table_writer* writer) {
@@ -147,6 +149,8 @@ private:
 
   result<void> commit_all() {
     TALLYMESH_CHECK(commit(readable_));
+    // We get no events of a table that the account may not read. So no erasure reaches its
+    // folder `_lost`, and none may be confirmed.
     const bool misses_erasures = std::ranges::any_of(writers_, [](const table_writer& writer) {
       return !writer.is_readable() && writer.has_lost_changes();
     });

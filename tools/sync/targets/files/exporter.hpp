@@ -1,6 +1,13 @@
 // A synchronisation whose target is files: it reads the events of its tables, and decides when
 // their writers commit. All of its state is in the manifests. Errors are those of the store and
 // the node. One thread.
+//
+// The node filters events by the rights that the account has when they are read. If a right is
+// taken away for a minute, the events of that minute lack rows, and the files would lack them
+// for good. So the writers only buffer, and each commit first checks that the rules are still
+// those of the start (F4). Otherwise the exporter ends with the error expired, and the next one
+// decides what to write again. An erasure is confirmed only after all writers have committed
+// its block.
 #pragma once
 
 #include "tools/sync/targets/export.hpp"

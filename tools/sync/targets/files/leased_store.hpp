@@ -1,6 +1,12 @@
 // The directory or bucket of a synchronisation, for its only writer (F5). A file lock excludes
 // other processes on this machine, and a lease in the store excludes those on other machines.
 // Errors of all calls: those of the store, and conflict if another process writes. One thread.
+//
+// Two writers would each replace the last file and the manifest with their own, and one that
+// starts would remove the other's new files as uncommitted. The lease is an object with an
+// owner and an end, which the writer renews. It is read again before each write, so a process
+// that was frozen beyond that end stops. This is no fencing: a write that is already under way
+// still arrives.
 #pragma once
 
 #include "messages/base/file_descriptor.hpp"

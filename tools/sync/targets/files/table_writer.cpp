@@ -36,7 +36,8 @@ std::string table_writer::path_of(event_place file) const {
   return table_ + "/" + data_file_name(files_.at(file), file);
 }
 
-/// F4. A new column needs no reload, because engines read it as NULL in older lines.
+/// Why the files are not those that the account would get now (F4), or an empty text. A new
+/// column needs no reload, because engines read it as NULL in older lines.
 std::string table_writer::reason_to_reload(const manifest& stored) const {
   if (stored.visibility != schema_.visibility) return "the account's rights have changed";
   for (const auto& old : stored.columns)
@@ -62,7 +63,7 @@ result<manifest> table_writer::rewound(manifest stored, const client::session& s
     const auto parts = lines ? split_after(*lines, end) : lines.error();
     if (!parts && parts.error().code != errc::damaged) return parts.error();
     if (!parts) {
-      stored.files = UINT64_MAX; // F4
+      stored.files = UINT64_MAX; // F4: no count of files matches this, which forces a reload
       continue;
     }
     const auto [kept, lost] = *parts;
@@ -84,8 +85,9 @@ result<manifest> table_writer::rewound(manifest stored, const client::session& s
   return stored;
 }
 
-/// F6. Other lines that were not committed are on the chain, so these can wait for the next
-/// ones.
+/// F6: cuts the last file back to the cursor at once, because the lines beyond it can be of
+/// lost blocks. After a mere crash such lines are still true, and can stay until the next
+/// append.
 result<void> table_writer::trim_last_file() {
   const auto last = files_.rbegin()->first;
   const auto all = read_lines(path_of(last));
@@ -186,7 +188,9 @@ void table_writer::mark_files(std::uint64_t first_height, std::uint64_t last_hei
     files_to_erase_in_.insert(file->first);
 }
 
-/// F3
+/// F3: to read all files for each erasure would be slow. The history of the row says in which
+/// blocks it has changed, and the names of the files say where these are. Without a history,
+/// all files are read.
 result<void> table_writer::locate_erasures(client::connection& node) {
   for (const auto& key : std::exchange(unlocated_, {})) {
     std::optional<std::string> before;
@@ -228,7 +232,7 @@ result<void> table_writer::write_lines(event_place file, std::string_view lines)
   return store_.put(path_of(file), gzip(kept));
 }
 
-/// F2
+/// F2: without the lines that an earlier process has written but not committed.
 result<std::string> table_writer::read_committed_lines(event_place last_file) {
   TALLYMESH_TRY(auto lines, read_lines(path_of(last_file)));
   std::size_t end = 0;
@@ -275,11 +279,14 @@ result<void> table_writer::erase_in_files() {
   return {};
 }
 
-/// A person can delete or change them at any time.
+/// F6: the files in `_lost` have personal values too. A person can delete or change them at any
+/// time, so one that is missing or damaged is skipped.
 result<void> table_writer::erase_in_lost_files() {
   if (erased_if_lost_.empty()) return {};
   for (const auto& [path, kept_height] : lost_files_) {
-    erasures later; // the places of lost changes are used again
+    // The new chain uses the lost heights again, so these do not say which came first. An
+    // erasure after the recovery covers all lost lines of its row.
+    erasures later;
     for (const auto& [key, orders] : erased_if_lost_)
       for (const auto& [place, scope] : orders)
         if (place.height > kept_height) later[key].push_back({{UINT64_MAX, 0}, scope});
@@ -303,7 +310,7 @@ result<void> table_writer::commit() {
   if (written.error().code != errc::damaged) return written;
   manifest first{next_.format, next_.chain, next_.account, next_.visibility, next_.columns};
   first.recoveries = next_.recoveries;
-  TALLYMESH_CHECK(write_manifest(first)); // F4
+  TALLYMESH_CHECK(write_manifest(first)); // F4: the next writer removes all data files
   return make_error(errc::expired, "writing " + table_ + " again: " + written.error().context);
 }
 

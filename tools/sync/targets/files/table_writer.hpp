@@ -1,6 +1,16 @@
 // The folder of one table. It buffers events, writes them into data files, and then commits
 // them in the manifest (F1 to F4). Errors are those of the store and the node. After an error,
 // make a new writer. One thread.
+//
+// A bucket can replace one object atomically, but not several, and query engines read all files
+// without our manifest. So after each single write, the files must have the changes from the
+// first one on, without a gap or a duplicate. Therefore new files are written in ascending
+// order, and removed in descending order. The manifest is written last.
+//
+// After a crash before the manifest, the files have changes beyond its cursor, which we read
+// again. To append those would duplicate them. So `open` removes the files beyond the
+// manifest's count, and the next append first cuts the last file back to
+// `changes_in_last_file`.
 #pragma once
 
 #include "tools/sync/feed.hpp"
@@ -61,7 +71,8 @@ public:
   const std::string& table() const { return table_; }
   bool is_readable() const { return schema_.declared != nullptr; }
 
-  bool has_lost_changes() const { return !lost_files_.empty(); } ///< F6
+  /// Whether `_lost` has changes of blocks that a recovery has lost (F6).
+  bool has_lost_changes() const { return !lost_files_.empty(); }
 
   std::uint64_t height() const { return next_.height; }
   std::size_t buffered_bytes() const { return buffered_bytes_; }

@@ -125,11 +125,13 @@ result<acknowledger::finding> acknowledger::compare_row(const table_binding& bin
 /// `numbers`: ascending, and of one page, so that one operation can name them.
 result<void> acknowledger::acknowledge(const std::vector<std::int64_t>& numbers) {
   if (numbers.empty()) return {};
-  TALLYMESH_CHECK(local_.execute("make_batches_durable")); // D2
+  // D2: the applier can commit asynchronously, and a crash must not lose an acknowledged row.
+  TALLYMESH_CHECK(local_.execute("make_batches_durable"));
   const auto first = numbers.front(), last = numbers.back();
   if (!std::ranges::is_sorted(numbers) || first <= 0
       || last - first >= contracts::distribution::max_at_once)
     return make_error(errc::malformed, "the node has sent an invalid page of deliveries");
+  // A bitmap of the deliveries from `first` on, because some in between can stay open.
   bytes only(static_cast<std::size_t>(last - first) / 8 + 1);
   for (const auto number : numbers) {
     const auto place = static_cast<std::size_t>(number - first);
@@ -150,6 +152,8 @@ result<void> acknowledger::acknowledge(const std::vector<std::int64_t>& numbers)
                                        + receipt.reason + " " + receipt.detail);
 }
 
+/// Notes where the next pass must begin. Only a delivery that is left for the first time is
+/// logged, and shortens the pause again.
 void acknowledger::leave_open(const api::delivery& delivery, const std::string& cause) {
   const bool is_first = !first_left_;
   first_left_ = std::min(first_left_.value_or(delivery.number), delivery.number);

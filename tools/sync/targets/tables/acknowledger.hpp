@@ -2,6 +2,12 @@
 // does not follow the applier: the chain says which deliveries are open, and the database shows
 // whether it has a row. So a crash at any point only delays an acknowledgement. Errors are
 // those of the database and the gateway. The thread of the applier, between its transactions.
+//
+// A sender takes the acknowledgement as proof that the row has arrived. To acknowledge each
+// applied block would be wrong: its row can wait in the inbox, or have a value that we could
+// not decrypt. So each row is read and compared. A delivery that fails this test stays open,
+// and later ones go on. Further passes begin again at the first one that was left open, with a
+// growing pause between them.
 #pragma once
 
 #include "tools/sync/survey.hpp"

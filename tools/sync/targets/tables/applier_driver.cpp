@@ -111,6 +111,9 @@ std::set<std::string> applier_driver::tables() const {
 
 // --- Blocks
 
+/// The inbox is tried at two rates. Rows with the status `waiting` often need only a lock or a
+/// round of the sender, so they are tried every 100 ms. The others rarely pass without a
+/// person, and are tried every 30 seconds, or sooner after a batch that may have helped them.
 result<void> applier_driver::advance(std::chrono::milliseconds wait) {
   TALLYMESH_CHECK(apply_page(wait));
   const auto started = clock::now();
@@ -123,7 +126,9 @@ result<void> applier_driver::advance(std::chrono::milliseconds wait) {
   // A long inbox must not take much of the time, unless it shrinks.
   const auto pause = written > 0 ? clock::duration() : 10 * spent;
   next_waiting_ = clock::now() + 100ms;
-  if (!retries_all && pause > 100ms) { // If none waits now, a decision must not have to wait.
+  // A decision of a person sets the status `waiting`, and should take effect soon. So the long
+  // pause applies only while rows still have that status.
+  if (!retries_all && pause > 100ms) {
     TALLYMESH_TRY(const bool still_waits,
                   local_.exists("has_inbox_rows_with_status",
                                 {{"status", constant(inbox_status::waiting)}}));
@@ -149,7 +154,7 @@ result<void> applier_driver::take(std::span<const chain_event> events, const fee
     newest_ms = std::max(newest_ms, static_cast<std::uint64_t>(event.time_ms));
   newest_change_ms_ = std::max(newest_change_ms_, newest_ms);
   time_ms_ = newest_ms > 0 ? newest_ms : static_cast<std::uint64_t>(wall_clock_ms());
-  const auto move_cursor = [&]() -> result<void> { // E4
+  const auto move_cursor = [&]() -> result<void> { // E4: in the transaction of the rows
     TALLYMESH_TRY(const auto stored, local_.select("lock_cursor"));
     if (stored.empty() || stored.front()["value"] != position_)
       return make_error(errc::conflict, "another process has moved the cursor");
@@ -236,7 +241,10 @@ result<bool> applier_driver::write_only_mirrors(std::span<const chain_event> eve
   return written && !undone ? result<bool>(undone.error()) : written;
 }
 
-/// No event says which rows an account gains or loses.
+/// When the account or a contract changes, no event says which rows it gains or loses. If we
+/// just went on, tables would lack rows, and mirrors would keep some that the account may no
+/// longer read. So such a change ends this plan with the error expired, before any of these
+/// events is applied.
 result<void> applier_driver::check_for_new_rights(std::span<const chain_event> events) {
   const json::array own_account{chain_.self.home, chain_.self.name},
       own_party{chain_.self.home};
@@ -246,7 +254,8 @@ result<void> applier_driver::check_for_new_rights(std::span<const chain_event> e
     const bool is_party =
         std::ranges::count(tier_tables, event.table) > 0 && event.key.json == own_party;
     for (const auto& binding : plan_.tables) {
-      // These rows also change with a move or a new epoch, which need no new load.
+      // The row of our party also changes with a move or a new epoch. Only another tier changes
+      // its rights.
       const bool is_account =
           is_party
               ? contracts::tier_named(text_at(event.after.json, "tier")) != binding.account.tier
@@ -255,7 +264,9 @@ result<void> applier_driver::check_for_new_rights(std::span<const chain_event> e
                                     && event.version != binding.contract->version;
       if (!binding.receives || (!is_account && !is_other_version)) continue;
       has_changed = true;
-      // The next plan compares the tables with a newer version, but not with one in between.
+      // If the version is newer than this plan, the next plan compares the tables with it, and
+      // loads only what it must. No plan has seen a version that was already replaced when this
+      // one was made. So that forces a load, as a changed account does.
       if (!is_account && event.height() > plan_.height) continue;
       TALLYMESH_CHECK(local_.change_table(binding.settings.local, table_events::invalidated{}));
       TALLYMESH_CHECK(
@@ -266,8 +277,9 @@ result<void> applier_driver::check_for_new_rights(std::span<const chain_event> e
                      : result<void>();
 }
 
-/// For the changes that are left out: no local row can be found (R7.5), or only the application
-/// writes it (L9).
+/// Some changes of the chain cannot be applied: without a key, no local row can be found
+/// (R7.5), and a row that is sent from the log is written only by the application (L9). The
+/// table then differs from the chain, so it is marked as unverified.
 result<void> applier_driver::suspect_unapplied(std::span<const chain_event> events) {
   std::map<const table_binding*, const char*> causes;
   for (const auto& event : events) {
@@ -288,7 +300,10 @@ result<void> applier_driver::suspect_unapplied(std::span<const chain_event> even
   return {};
 }
 
-/// The operations among these that carry changes which were captured here.
+/// The operations among these that carry changes which were captured here. The tables have
+/// those changes already, so they need no write. The author does not tell, because the account
+/// also sends requests and reversals, and a restored database can lack what it has once sent.
+/// So the outbox is asked. Also updates `in_flight_`.
 result<applier_driver::own_operation_map>
 applier_driver::own_operations(std::span<const chain_event> events) {
   std::map<std::string, std::uint64_t> heights;
@@ -340,7 +355,9 @@ applier_driver::changes_in(std::span<const chain_event> events,
         own != local_operations.end() && change->action != change_action::erase) {
       if (own->second.inserted.contains(change->key))
         change->is_new = true; // here, even if the chain had a row with this key
-      // E3: it can take back what a partner has changed here while it was unsent.
+      // E3: an overwrite sends the whole row as it was captured. That can take back a change
+      // of a partner which we have applied since. So it is applied like the change of a
+      // partner.
       change->is_own = !own->second.is_overwrite || change->is_new || change->is_delete();
     }
     // R2.8: a person has already confirmed what a reversal removes.
@@ -355,8 +372,9 @@ applier_driver::changes_in(std::span<const chain_event> events,
 
 void applier_driver::add_mirrored(std::vector<row_change>& changes,
                                   const chain_event& event) const {
+  // R4.5: while mirrors can be the last copy of lost blocks, they get only erasures.
   if (event.height() <= mirror_height_ || (plan_.keeps_lost_rows && event.kind != "erase"))
-    return; // R4.5
+    return;
   take_back_erased_delete(changes, *plan_.follower_of(event.table), event);
   auto change = mirrored_change_in(*plan_.follower_of(event.table), event);
   if (!change) return;
@@ -370,7 +388,9 @@ result<void> applier_driver::keep_alive() {
   return local_.execute("keep_alive");
 }
 
-/// Of the application's triggers on mirrors.
+/// A trigger of the application on a mirror can write a shared table, and the capture would
+/// send that to the chain (R2.2). A row writer without any writes finds such changes, and takes
+/// them back.
 result<void> applier_driver::take_back_side_effects() {
   TALLYMESH_TRY(const auto written, write_local_rows(replica_, plan_, {}, local_height_));
   const auto& violations = written.violations;
@@ -381,6 +401,8 @@ result<void> applier_driver::take_back_side_effects() {
 
 // --- Effects
 
+/// Runs the applier through one batch. An error rolls back the whole transaction, also that of
+/// the caller of a nested batch.
 result<applying::commit> applier_driver::apply(applying::batch_received batch,
                                                batch_settings settings) {
   if (!settings.is_nested) uncommitted_deletes_ = deletes_;
@@ -415,7 +437,7 @@ result<void> applier_driver::commit_transaction(const batch_settings& settings) 
   return {};
 }
 
-/// Nothing if its table does not receive at the moment.
+/// Nothing if its table does not receive now.
 std::optional<row_change> applier_driver::inbox_change_in(const text_row& row) const {
   row_change change{
       .key = row_key::from_text(row["row_key"]),
@@ -534,8 +556,9 @@ std::uint64_t applier_driver::height_of(const table_binding& binding) const {
   return binding.settings.is_mirror() ? batch_.mirror_height : batch_.height;
 }
 
-/// Leaves out the rows that need a request of their own. The node's audit log records this
-/// kind of request as an export, so it is used only for many rows.
+/// Fetches rows of one table with few requests, and leaves out those that need one of their
+/// own. The node's audit log records this kind of request as an export, so it is used only for
+/// many rows.
 result<void> applier_driver::fetch_together(const table_binding& binding,
                                             std::vector<row_key> keys,
                                             std::map<row_key, chain_row>& rows) {
@@ -545,7 +568,8 @@ result<void> applier_driver::fetch_together(const table_binding& binding,
     std::string selected;
     for (; key != keys.end() && selected.size() < max_query_bytes; ++key) {
       selected += (selected.empty() ? "" : ".") + key->hex;
-      if (!binding.declared->retire) rows[*key] = {}; // R1.6
+      // A snapshot lacks retired rows (R1.6), so there a missing row needs its own request.
+      if (!binding.declared->retire) rows[*key] = {};
     }
     std::string after;
     do {
@@ -598,7 +622,8 @@ result<chain_row> applier_driver::fetch_row(const applying::fetch_rows::request&
     if (row.state != chain_row::presence::present) return row;
   }
   if (!request.with_history) return row;
-  // Earlier changes were applied, or a person has decided to keep the row.
+  // Only the history since the table may have missed changes counts. An earlier delete was
+  // applied, or a person has decided to keep the row, and a catch-up must not delete it again.
   const auto since = loaded_.table(binding.settings.local).missed_since.value_or(batch_.height);
   TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *binding.declared, request.key,
                                                 batch_.height, since));
@@ -662,7 +687,13 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
   return found;
 }
 
-/// E3. The sender may not have stored yet that the chain has executed an entry.
+/// Finds out exactly which local changes the chain lacked at the height of the batch (E3). The
+/// applier adds their differences to the chain's counters, so one entry too many would count
+/// twice.
+///
+/// The outbox alone does not tell: the chain can have executed an entry before the sender
+/// stores that outcome. `in_flight_` has the operations that we have seen in blocks. If an
+/// entry remains in doubt, the row gets no entries at all, and so it waits.
 result<void> applier_driver::add_unsent_entries(std::map<row_key, applying::local_row>& rows) {
   using outbox = applying::local_row::outbox;
   std::map<std::string, std::set<row_key>> changed;
@@ -714,7 +745,9 @@ applier_driver::answer applier_driver::carry_out(applying::write_rows& request) 
   for (const auto& write : request.writes)
     if (!write.copied.empty() && !write.copies_in_doubt)
       overwritten.insert(plan_.follower_of(write.key.table));
-  for (const auto* binding : overwritten) // R6.6
+  // R6.6: without a capture, an overwritten local value is our only sign that the application
+  // writes these rows. It may have changed others too.
+  for (const auto* binding : overwritten)
     if (!binding->settings.sends() || binding->sends_by_log) {
       TALLYMESH_CHECK(
           local_.suspect(binding->settings.local,
@@ -758,7 +791,9 @@ applier_driver::answer applier_driver::carry_out(const applying::commit& request
   uncommitted_deletes_ = request.deletes;
   TALLYMESH_CHECK(batch_.is_nested ? replica_.end_page(true) : commit_transaction(batch_));
   has_untried_ = has_untried_ || request.has_untried;
-  // What others have waited for may have come.
+  // A rejected row can pass once its parent has arrived, or another row has given up a unique
+  // value. So all of the inbox is tried soon if rows have left it or were erased, or if new
+  // ones are stuck.
   const auto is_stuck = [](const row_change& change) {
     return change.status != inbox_status::waiting;
   };

@@ -2,6 +2,23 @@
 // carries out the effects of the applier. loads.cpp has the part that reads snapshots, and
 // releases.cpp the one that tries what waits in the inbox. Errors are those of the database and
 // the gateway. One thread.
+//
+// `start` loads the tables that are new or have changed. After that, each `advance` applies the
+// next blocks, and then tries the inbox if that is due. The applier
+// (machines/applying/applier.hpp) decides what is written and what waits. This class turns
+// events into its changes, and its effects into SQL and requests to the node.
+//
+// Invariants:
+// - The cursor moves in the transaction that writes the rows and the inbox, and only from the
+//   value that we expect (E4). If it moved earlier, a crash in between would lose these blocks.
+//   If it moved later, they would be applied twice.
+// - The members for the cursor and the brake change only after that commit. So after an error,
+//   the same call can be repeated.
+// - Rows are fetched at the height of their batch, and not at the head of the chain. Newer
+//   values would show a part of a transaction whose other rows have not arrived.
+// - No group is released while `local_height_` is below `mirror_height_`. That happens because
+//   a load takes the mirrors to the head, while the application's tables must still get each
+//   event since their own height. Until they have caught up, the mirrors skip these events.
 #pragma once
 
 #include "tools/sync/feed.hpp"
@@ -76,11 +93,12 @@ private:
 
   result<void> apply_page(std::chrono::milliseconds wait);
   result<void> check_for_new_rights(std::span<const chain_event> events);
-  /// By author and operation.
+  /// An operation that has carried entries of our outbox.
   struct own_operation {
     std::set<row_key> inserted;
     bool is_overwrite = false;
   };
+  /// By author and operation.
   using own_operation_map = std::map<std::string, own_operation>;
   result<own_operation_map> own_operations(std::span<const chain_event> events);
   std::vector<row_change> changes_in(std::span<const chain_event> events,
@@ -138,6 +156,7 @@ private:
   change_feed feed_{chain_, change_feed::reading::ahead};
   replica replica_{local_, plan_};
   applying::applier machine_{options_};
+  /// The second includes the open transaction, and replaces the first at its commit.
   brake deletes_, uncommitted_deletes_;
   std::uint64_t newest_change_ms_ = 0;
   std::uint64_t time_ms_ = 0; ///< of the last change, or of now if no more have come

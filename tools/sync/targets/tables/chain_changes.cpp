@@ -14,6 +14,10 @@ static bool is_left_to_eraser(const chain_event& event) {
   return event.is_of_erasure || (event.kind == "erase" && !event.removes_row());
 }
 
+/// An event does not always have values that we can write. An erasure also removes them from
+/// earlier events, and a row of an earlier version may not fit the present fields. The change
+/// then keeps its default action `refresh`, so that the applier fetches the row. Or there is
+/// none, if the erasure that follows does all that is needed.
 std::optional<row_change> local_change_in(const table_binding& binding,
                                           const chain_event& event) {
   const auto& declared = *binding.declared;
@@ -49,21 +53,24 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   }
   if (!is_delete && after.is_null()) return std::nullopt; // it was erased later
   const auto old_row = typed_row(declared, before), new_row = typed_row(declared, after);
+  // A mapping with constants shares only the rows that have these values. An update can move a
+  // row into that set, or out of it.
   const bool was_ours =
                  !before.is_null() && (!old_row || binding.has_constants(*old_row, false)),
              is_ours = !is_delete && (!new_row || binding.has_constants(*new_row, false));
   if (!was_ours && !is_ours) return std::nullopt;
-  for (const auto& shared : binding.fields) { // R1.1
+  for (const auto& shared : binding.fields) { // R1.1: only changed fields may be written
     const auto *old = was_ours ? member(before, shared.field->name) : nullptr,
                *now = member(after, shared.field->name);
-    // Equal markers can stand for different values.
+    // A value that cannot be decrypted comes as a marker. Equal markers can hide a change.
     const bool is_unreadable = now != nullptr && !unreadable_cause(*now).empty();
     if (is_unreadable || (old ? *old : json::value()) != (now ? *now : json::value()))
       change.fields.insert(shared.field->name);
   }
   change.is_new = before.is_null();
   if (was_ours && old_row) change.before = binding.project(*old_row);
-  // R4.1: the history does not show the values of a field that a vote has removed.
+  // R4.1: the history does not show the values of a field that a vote has removed. So these do
+  // not count as values that the chain has, and undo gets a copy of them.
   if (event.migration)
     std::erase_if(change.before, [&](const auto& field) {
       const auto* now = member(after, field.first);
@@ -119,7 +126,8 @@ void append_change(std::vector<row_change>& changes, row_change change,
   const bool is_part = event.part_of && !change.is_own && change.action != change_action::erase;
   if (event.part_of) change.part_of = event.author + " part of " + *event.part_of;
   if (event.transaction) change.transaction += " " + std::to_string(*event.transaction);
-  if (event.independent && !event.part_of) change.transaction += " " + event.id; // R2.6
+  // R2.6: each row of an independent set, such as a load, counts as a transaction.
+  if (event.independent && !event.part_of) change.transaction += " " + event.id;
   if (is_part
       && (changes.empty() || changes.back().transaction != change.transaction
           || changes.back().action == change_action::erase))
@@ -133,6 +141,8 @@ void take_back_erased_delete(std::vector<row_change>& changes, const table_bindi
   if (!store.erased || store.action != "store" || store.old_key) return;
   const auto key = key_of(binding, store.key.json);
   const auto operation = store.author + " " + store.operation;
+  // An identity begins with the height at which its row was created. A new row takes no delete
+  // back.
   if (store.identity.empty() || number_in(store.identity) == store.height()) return;
   for (auto change = changes.rbegin();
        change != changes.rend() && change->transaction.starts_with(operation); ++change) {

@@ -63,7 +63,8 @@ private:
                           });
   }
 
-  /// R1.6, for the rows that only the database has. An erased one stays a difference.
+  /// A row that only the database has is no difference if the chain has retired it (R1.6). But
+  /// an erased row must not hide among those, so it stays a difference.
   result<void> skip_retired() {
     const auto& declared = *binding_.declared;
     if (rows_here_.rest().empty() || !may_retire(declared)) return {};
@@ -103,8 +104,9 @@ private:
     return erased_rows(plan_, local_, chain_).open_in(binding_);
   }
 
-  /// R4.8: `status` lists these rows by themselves, and no repair may send them. An order among
-  /// `earlier` can have ended since we read its row.
+  /// A row whose erasure is open is no ordinary difference: `status` lists it by itself, and no
+  /// repair may send it (R4.8). `earlier`: the orders that were open before the local rows were
+  /// read. One of them can have ended since, while we still have the old values of its row.
   result<void> skip_open_erasures(const std::vector<erased_row>& earlier) {
     TALLYMESH_TRY(auto rows, read_open_erasures());
     append(rows, earlier);
@@ -150,6 +152,7 @@ private:
     return rows;
   }
 
+  /// R7.5: rows without a key cannot be paired, so both sides are compared as multisets.
   result<comparison> count_rows() {
     TALLYMESH_TRY(auto local, options_.log != nullptr
                                   ? read_logged_rows()

@@ -1,5 +1,11 @@
 // Compares a table of the database with the chain, while both are in use. It keeps a digest of
 // each local row in memory. Errors are those of the database and the gateway. One thread.
+//
+// A row whose change is on its way differs for a good reason, and must not be reported. So we
+// read the rows together with the height that the database has applied, and with the keys in
+// its outbox and inbox. The chain is read at that height, or at its head for rows that are only
+// sent. Rows with unfinished changes are `skipped`: nothing is known about them, and a later
+// comparison must reach them.
 #pragma once
 
 #include "tools/sync/logged_table.hpp"

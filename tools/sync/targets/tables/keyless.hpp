@@ -18,7 +18,9 @@ struct sent_rows {
 result<sent_rows> read_sent_rows(const table_binding& binding, local_database& local,
                                  std::uint64_t head);
 
-/// Takes the rows that the chain has already out of the initial loads.
+/// Each row of a load gets a new `row_id`, so the chain cannot recognise one that it has. If
+/// two databases begin with the same rows, it would get them all twice. So for each row of the
+/// chain, this takes an equal one out of the initial load.
 result<void> match_initial_loads(const plan& planned, local_database& local, chain_view& chain);
 
 } // namespace tallymesh::tally::sync

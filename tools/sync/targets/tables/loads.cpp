@@ -1,4 +1,10 @@
 // The part of applier_driver that fills tables from snapshots.
+//
+// Mirrors belong to us, and their readers must see all of them at one height. So they are
+// emptied and filled in one transaction, which also sets the cursor. The application's tables
+// are in use, and have values of their own. They first follow the events up to that height.
+// Then they get the rows that they lack, in short transactions, and a catch-up if they may have
+// missed changes.
 #include "tools/sync/targets/tables/applier_driver.hpp"
 
 #include "contracts/rows/row.hpp"
@@ -162,8 +168,9 @@ result<void> applier_driver::load_retired_rows(const table_binding& binding,
   return each_retired_row(chain_.node, declared, since, at, write_page);
 }
 
-/// Readers see all mirrors at one height, so those that are kept get the changes up to it.
-/// `reads_blocks_again`: for the other tables. Only then is a large transaction complete.
+/// Readers see all mirrors at one height, so those that are not loaded again get the changes up
+/// to it. `reads_blocks_again`: the application's tables will read these blocks later. A large
+/// transaction is complete only with their rows, so its end is left to that second reading.
 result<void> applier_driver::advance_mirrors(const std::set<const table_binding*>& mirrors,
                                              std::uint64_t at, bool reads_blocks_again,
                                              const progress_report& count) {
@@ -233,8 +240,9 @@ result<void> applier_driver::load_local_tables(const sync_state& state,
   return {};
 }
 
-/// Upserts without changed fields, in short transactions, because the application uses the
-/// table.
+/// Gives the applier each row of a snapshot as an upsert without changed fields. That inserts a
+/// missing row, and leaves an existing one as it is (R1.1). The transactions are short, because
+/// the application uses the table.
 result<void> applier_driver::insert_missing_rows(const table_binding& binding,
                                                  const progress_report& count) {
   constexpr std::size_t rows_at_once = 1000;
@@ -273,7 +281,9 @@ result<void> applier_driver::insert_missing_rows(const table_binding& binding,
   return {};
 }
 
-/// R1.5
+/// R1.5: the table may have missed changes, and no event will bring them. So it is compared
+/// with the chain, and each row that differs or was skipped gets a request in the inbox. The
+/// applier then decides by the row's history which local values are only outdated.
 result<void> applier_driver::catch_up(const table_binding& binding,
                                       const progress_report& count) {
   TALLYMESH_TRY(const auto compared,
@@ -291,7 +301,9 @@ result<void> applier_driver::catch_up(const table_binding& binding,
     if (!found.on_chain
         || may_store(*binding.declared, binding.account.actor(), *found.on_chain))
       continue;
-    for (const auto& [name, content] : *found.on_chain) // R3.3
+    // R3.3: a column that has just become shared takes the chain's values, in the rows that
+    // we may not store. For the others, our backfill sends the local ones.
+    for (const auto& [name, content] : *found.on_chain)
       if (new_fields.contains(name) && !content.is_null()) request.fields.insert(name);
   }
   for (const auto& key : compared.skipped)

@@ -1,4 +1,9 @@
 // Writes mirrors and tally_history, within a transaction. One thread.
+//
+// A mirror belongs to us, so its rows are not locked first, not copied for undo, and not read
+// back. They are stored whole, many in a statement. Such a statement fails for a single bad row
+// without naming it. So the rows are halved until the bad ones are found, and only those are
+// reported as rejected.
 #pragma once
 
 #include "tools/sync/machines/applying/applier.hpp"

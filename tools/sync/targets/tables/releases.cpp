@@ -7,10 +7,11 @@ namespace tallymesh::tally::sync {
 
 /// A larger group is written in pages of so many rows.
 constexpr std::size_t max_page_rows = 1000;
-/// Of single rows and small groups. The rows of a load can refer to each other in circles, and
-/// then pass only in one batch.
+/// The most rows in a batch of single rows and small groups. It is large because the rows of a
+/// load can refer to each other in circles, and then pass only in one batch.
 constexpr std::size_t max_batch_rows = 20'000;
-/// Of the rows of a large group that no page could apply.
+/// The most rows in the last page of a large group, which takes all that no other page could
+/// apply.
 constexpr std::size_t max_interdependent_rows = 100'000;
 
 result<void> applier_driver::drain_inbox() {
@@ -44,7 +45,9 @@ result<void> applier_driver::end_overdue_groups() {
   return {};
 }
 
-/// Returns the number of rows written.
+/// Tries the single rows and small groups in shared batches, and then each large group by
+/// itself. After a batch with too many violations, each goes alone, so that a bad one cannot
+/// keep the others waiting. Returns the number of rows written.
 result<std::size_t> applier_driver::retry_inbox(bool only_waiting) {
   const auto& sql = local_.sql();
   const auto batch_rows =
@@ -254,6 +257,9 @@ result<bool> applier_driver::apply_pages(const std::string& group, paged_release
   return false;
 }
 
+/// Applies a large group in one transaction, or not at all. The brake (R4.3) judges it at the
+/// end, when its losses are known. The rollback also takes back what the pages have noted in
+/// the inbox, so a second transaction stores why the group waits.
 result<std::size_t> applier_driver::release_in_pages(const std::string& group) {
   const auto& sql = local_.sql();
   paged_release progress;
@@ -271,7 +277,7 @@ result<std::size_t> applier_driver::release_in_pages(const std::string& group) {
           local_.exists("has_rows", {{"table", plan_.receiver_of(table)->table.sql_name}}));
       change.leaves_empty = !has_rows;
     }
-    paused = deletes.tables_to_pause(progress.unbraked, options_.max_deletes, time_ms_); // R4.3
+    paused = deletes.tables_to_pause(progress.unbraked, options_.max_deletes, time_ms_);
     if (!paused.empty()) return false;
     deletes.record(progress.unbraked, time_ms_);
     TALLYMESH_CHECK(commit_transaction(at_cursor()));
@@ -282,6 +288,8 @@ result<std::size_t> applier_driver::release_in_pages(const std::string& group) {
   if (!applied || !undone) return applied ? undone.error() : applied.error();
   const auto note_causes = [&]() -> result<void> {
     const auto name = sql.text(group);
+    // This attempt replaces the earlier causes. But if a lock or a local change has ended it
+    // early, it has not tried all rows, so the rejections stay.
     std::vector refuted{name_of(inbox_status::waiting)};
     if (!progress.must_wait)
       refuted.insert(refuted.end(),

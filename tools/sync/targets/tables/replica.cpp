@@ -143,7 +143,8 @@ result<void> replica::begin_as_applier() {
   }
   TALLYMESH_CHECK(local.execute("begin"));
   TALLYMESH_CHECK(local.execute("begin_applying"));
-  if (const auto& mark = plan_.log.applier_mark; !mark.empty()) // L9
+  // L9: the log has our writes too. The mark lets the stream skip them.
+  if (const auto& mark = plan_.log.applier_mark; !mark.empty())
     TALLYMESH_CHECK(local.execute("mark_as_applied", {{"mark", local.sql().text(mark)}}));
   if (plan_.acts_as_replica) {
     TALLYMESH_CHECK(local.execute("act_as_replica"));
@@ -161,6 +162,9 @@ result<void> replica::with_limited_waits(const std::function<result<void>()>& wo
   return done ? restored : done;
 }
 
+/// A lock timeout normally fails the whole transaction. Within `with_limited_waits`, it becomes
+/// the refusal of this one attempt, so that only the row that has met the lock waits. After the
+/// first timeout, no statement waits for a lock for 30 seconds.
 result<std::optional<std::string>> replica::attempt(const std::function<result<void>()>& work) {
   constexpr std::chrono::seconds pause(30);
   const auto began = clock::now();
@@ -365,7 +369,7 @@ replica::update_to(const local_table& table, const exact_row& values,
     const auto name = identifier(column.name);
     if (values.contains(column.name) && !column.is_generated)
       assignments.push_back(name + " = " + expression_for(column.name));
-    else if (column.updates_itself) // R1.1
+    else if (column.updates_itself) // R1.1: assigning it keeps the database from changing it
       unchanged.push_back(name + " = " + name);
   }
   if (assignments.empty()) return {};

@@ -1,6 +1,16 @@
 // A transaction that writes to the application's tables as a replica would, and what it must
 // then do by itself: keep copies, check constraints, and take back what its triggers have
 // captured. Errors are those of the database. One thread.
+//
+// The application's triggers have already run at the writer, and their effects arrive as
+// changes. To fire them again would apply these effects twice (R2.1). But
+// `session_replication_role`, which switches them off in PostgreSQL, also switches off foreign
+// keys and deferred constraints. A partner could then insert a row without its parent. So where
+// the database does not check a constraint at once, we check it with queries (R2.4).
+//
+// Our own capture is never switched off (R5.2). So our writes appear in the outbox, and would
+// go back to the chain. So whoever writes rows must call `take_captured` before the commit
+// (R2.2).
 #pragma once
 
 #include "tools/sync/outbox/entries.hpp"
@@ -113,10 +123,13 @@ public:
   result<void> set_defaults(const local_table& table, std::span<const std::string> columns,
                             const std::string& condition);
   result<void> remove(const local_table& table, const std::string& condition);
-  /// Where foreign keys can be invisible to us, a delete has two parts. This one lets them
-  /// refuse it.
+  /// The catalog can hide foreign keys from us, and a delete must neither break nor follow one
+  /// of those. So it has two parts. This one deletes with foreign keys on, so that they can
+  /// refuse it, and rolls that back. It does nothing unless `remove_alone` is going to switch
+  /// them off.
   result<void> probe_removal(const local_table& table, const std::string& condition);
-  /// This one keeps them from removing other rows.
+  /// The second part deletes with foreign keys off, if the database can do that, so that no
+  /// cascade removes other rows.
   result<void> remove_alone(const local_table& table, const std::string& condition);
   result<void> keep(std::span<const undo_copy> copies);
 

@@ -14,7 +14,7 @@ namespace {
 
 using applying::local_row, applying::row_write, applying::violation;
 
-/// Of triggers that answer each correction with another change.
+/// How often rows are written again if triggers answer each correction with another change.
 constexpr int max_corrections = 4;
 constexpr int max_cascade_depth = 16;
 /// Fewer rows are written faster by statements that share one round trip.
@@ -164,8 +164,10 @@ private:
   std::vector<std::string> local_columns(const goal& row) const {
     return row.binding->local_columns(table_of(row));
   }
-  /// R6.9: the new row can have shared children before the old one goes. Where foreign keys
-  /// cannot be switched off, these forbid a delete. So its local columns get their defaults.
+  /// R6.9: a key that is used again normally gets a delete and an insert. But the new row can
+  /// have shared children before the old one goes, and where foreign keys cannot be switched
+  /// off, these forbid the delete. So the row is updated instead, and its local columns get
+  /// their defaults.
   bool is_reset_in_place(const goal& row) const {
     return is(row, row_write::kind::reinsert) && !replica_.skips_foreign_keys()
            && !local_.sql().traits.can_skip_foreign_keys
@@ -225,7 +227,8 @@ private:
     if (write.action == remove || write.action == erase || write.action == reinsert)
       deleted_.insert(write.key);
     if (write.action != remove && write.action != erase) row->values = &write.values;
-    if (row->values && !write.anonymised.empty()) { // R4.7
+    // R4.7: an anonymised field has no value, but its column may need one.
+    if (row->values && !write.anonymised.empty()) {
       for (auto& [name, content] : changed_values(*row))
         if (const auto* shared = row->binding->column_of(name);
             content.is_null() && write.anonymised.contains(name) && shared != nullptr
@@ -302,6 +305,9 @@ private:
     return key <= max - max / 8;
   }
 
+  /// A row can arrive with a key that our own sequence has not generated yet, as after a
+  /// restore. The application's next inserts would collide with it. So the sequence moves past
+  /// the keys of its range.
   result<void> pass_keys() {
     std::map<const field_binding*, std::int64_t> greatest;
     for (const auto& row : goals_)
@@ -319,7 +325,8 @@ private:
     return {};
   }
 
-  /// Blames the rows for which `work` is refused. It must be idempotent.
+  /// Runs `work` for all goals under one savepoint. If that is refused, it runs again for each
+  /// goal alone, to find the rows to blame. So it must be idempotent.
   result<void> for_each_goal(const std::function<result<void>(goal&)>& work) {
     const auto attempt_on = [&](std::size_t first, std::size_t end) {
       return replica_.attempt([&]() -> result<void> {
@@ -409,13 +416,17 @@ private:
     return keys;
   }
 
-  /// At the latest when the attempt of `for_each_goal` ends.
+  /// Collects copies for undo. They are written when the attempt of `for_each_goal` ends, at
+  /// the latest.
   result<void> keep(undo_copy copy) {
     copies_.push_back(std::move(copy));
     return copies_.size() < keys_at_once ? result<void>()
                                          : replica_.keep(std::exchange(copies_, {}));
   }
 
+  /// Does all that needs the old row: its copy for undo (R4.1), a confirmed cascade, and the
+  /// list of rows that refer to it. After the write, that list shows whether any has become an
+  /// orphan (R2.5).
   result<void> prepare(goal& row) {
     if (!row.write->origin.empty()) TALLYMESH_CHECK(prepare_move(row));
     const bool is_lost =
@@ -452,7 +463,9 @@ private:
                  row.key, row.write->has_left ? 0 : height_, row.write->identity});
   }
 
-  /// R6.3, R6.9: for a row whose key another one takes.
+  /// R6.3, R6.9: another row takes the key of a deleted one. The unshared children of the old
+  /// row would then have a parent again, but the wrong one, and no check for orphans would
+  /// notice. So they must be gone before the write.
   result<void> check_unreferenced(const goal& row) {
     for (const auto& key : replica_.foreign_keys()) {
       if (key.parent_table != row.binding->table.sql_name || is_shared(key)) continue;
@@ -482,6 +495,10 @@ private:
   }
 
   /// Follows ON UPDATE CASCADE, which no database does for a replica.
+  ///
+  /// It only notes the children, and `write` updates them. It refuses where we cannot do
+  /// exactly what the database would: if triggers or further foreign keys would act on the
+  /// children, if their table is shared, or if we cannot select exactly these rows.
   result<void> add_followers(goal& row, const foreign_key& key, const exact_row& old_row) {
     exact_row values;
     for (const auto* shared : row.binding->columns())
@@ -504,7 +521,8 @@ private:
              && std::ranges::any_of(
                  next.parts, [&](const auto& part) { return values.contains(part.parent); });
     };
-    // If another row takes the old key, its children could be taken for these.
+    // If another row takes the old key, its children then have the same values in the foreign
+    // key as these. So these are selected by their own keys instead.
     const auto* successor = find_goal(&row.binding->rules, row.write->origin);
     const bool needs_keys = successor != nullptr && successor->values != nullptr;
     TALLYMESH_TRY(const auto rows, child->sql_name == key.child
@@ -525,7 +543,9 @@ private:
     return {};
   }
 
-  /// Follows ON DELETE CASCADE and SET NULL, but not into shared tables.
+  /// Follows ON DELETE CASCADE and SET NULL ourselves, so that undo gets a copy of each row
+  /// that they change. It does not follow them into shared tables, because only the chain may
+  /// change those.
   result<void> cascade(const goal& root, const local_table& parent,
                        const std::string& whole_table, const exact_row& row, int depth) {
     for (const auto& key : replica_.foreign_keys()) {
@@ -566,7 +586,8 @@ private:
       if (deletes) {
         TALLYMESH_CHECK(cascade(root, child, key.child_table, row, depth + 1));
       }
-      if (is(root, row_write::kind::erase) && deletes) continue; // R4.2
+      if (is(root, row_write::kind::erase) && deletes)
+        continue; // R4.2: an erasure keeps no copy
       TALLYMESH_CHECK(
           keep({child.name, deletes ? undo_copy::kind::remove : undo_copy::kind::update,
                 part_of(row, child.key), deletes ? row : part_of(row, columns), root.key,
@@ -578,6 +599,11 @@ private:
 
   // --- The writes
 
+  /// We write only the net effect on each row, so no order of the writes may satisfy the
+  /// constraints, although the writer's own statements did. Two rows can swap a unique value,
+  /// or refer to each other. Rows that fail are first repeated as long as others succeed. Those
+  /// that are left get three remedies in turn: a placeholder for their unique values, NULL for
+  /// their references, and a delete with a new insert.
   result<void> write_all() {
     std::vector<std::size_t> left;
     for (std::size_t i = 0; i < goals_.size(); ++i) {
@@ -604,14 +630,15 @@ private:
     if (is_written) return {};
     const auto write_one = [&](std::size_t i) { return write(goals_[i]); };
     TALLYMESH_TRY(auto reasons, in_passes(replica_, left, write_one));
-    // Rows that wait for each other. Each remedy is tried only on those that are still left.
+    // Each remedy is tried only on the rows that are still left.
     for (const auto remedy : {&row_writer::vacate_unique_values, &row_writer::cut_references,
                               &row_writer::take_out}) {
       if (left.size() < 2) break;
       TALLYMESH_CHECK((this->*remedy)(left));
       TALLYMESH_TRY(reasons, in_passes(replica_, left, write_one));
     }
-    // The others can have failed only because these have.
+    // If some rows have met a lock, the others may have failed only because of that. So they
+    // are not blamed, and the next attempt shows whether they pass.
     for (std::size_t i = 0; i < left.size(); ++i)
       if (reasons[i] == locked_problem) blame(goals_[left[i]], reasons[i]);
     if (std::ranges::count(reasons, locked_problem) > 0) return {};
@@ -627,10 +654,9 @@ private:
     return row.values && row.referrers.empty() && row.followers.empty();
   }
 
-  /// Most batches need no second look: no row is refused, and no trigger touches a shared row.
-  /// So they are first written with few statements, and read back. Such a statement cannot say
-  /// which row has caused what. So after any surprise, all is taken back, and this returns
-  /// false.
+  /// In most batches no row is refused, and no trigger touches a shared row. So they are first
+  /// written with few statements, and read back. Such a statement cannot say which row has
+  /// caused what. So after any surprise, all is taken back, and this returns false.
   result<bool> try_in_sets(const std::vector<std::size_t>& rows) {
     if (fires_triggers_ && (rows.size() < 2 || !std::ranges::all_of(rows, [&](auto i) {
                               return is_plain(goals_[i]);
@@ -829,7 +855,8 @@ private:
     return cells;
   }
 
-  /// R6.3: an insert then gives the unshared columns the values of the new row.
+  /// Deletes the row whose key another one takes (R6.3). An update would leave the new row with
+  /// the unshared columns of the old one. The insert that follows gives it its own.
   result<void> remove_displaced(goal& row) {
     if (!row.referrers.empty()) TALLYMESH_CHECK(replica_.skip_foreign_keys());
     auto old = row;
@@ -850,10 +877,14 @@ private:
     return {};
   }
 
+  /// Brings one row to its goal. A trigger that fires for a delete can delete rows of unshared
+  /// tables, of which undo has no copy. No capture shows these, so we compare the database's
+  /// count of deleted rows with the deletes that we know (R2.5).
+  ///
   /// Changes the goal only if it succeeds.
   result<void> write(goal& row) {
     auto exists = row.exists;
-    if (fires_triggers_) { // one of them may have been faster
+    if (fires_triggers_) { // a trigger may have inserted or deleted this row meanwhile
       TALLYMESH_TRY(exists,
                     local_.exists("has_matching_rows", {{"table", row.binding->table.sql_name},
                                                         {"condition", condition_of(row)}}));
@@ -864,7 +895,7 @@ private:
     }
     const bool is_unconfirmed_delete =
         exists && !row.values && !(row.write && row.write->cascades);
-    // What triggers do needs the foreign keys.
+    // Foreign keys stay on for a delete that fires triggers, because their writes need them.
     const bool counts_deletes = is_unconfirmed_delete && row.binding->fires_triggers,
                deletes_alone = is_unconfirmed_delete && !counts_deletes;
     if (deletes_alone) {
@@ -888,7 +919,7 @@ private:
     if (!fires_triggers_) return {};
     TALLYMESH_TRY(auto known_deletes, note_side_effects(row.cause));
     if (!row.binding->settings.sends()) ++known_deletes; // nothing has captured this one
-    if (deleted_after - deleted_before > known_deletes)  // R2.5
+    if (deleted_after - deleted_before > known_deletes)
       blame(row, violation{violation::kind::referenced,
                            "a trigger would delete "
                                + grouped(deleted_after - deleted_before - known_deletes)
@@ -964,7 +995,10 @@ private:
     });
   }
 
-  /// R4.2
+  /// R4.2, in two cases. `replace`: the erased row is deleted, so that the new row under its
+  /// key inherits none of its local columns. `clear`: other rows refer to it, so it stays, and
+  /// each shared column gets NULL or a placeholder. Columns that take neither are reported in
+  /// `not_cleared_`.
   result<void> remove_erased_values(goal& row) {
     if (is(row, row_write::kind::replace)) { // if it cannot go, it is overwritten
       const auto keys = keys_into(row);
@@ -996,6 +1030,8 @@ private:
     return {};
   }
 
+  /// Gives the unique columns that are to change a placeholder, so that other rows can take
+  /// their values.
   result<void> vacate_unique_values(const std::vector<std::size_t>& left) {
     for (const auto i : left) {
       const auto& row = goals_[i];
@@ -1011,7 +1047,9 @@ private:
     return {};
   }
 
-  /// Where foreign keys cannot be switched off, references are NULL for a moment.
+  /// For rows that refer to each other in a circle. Switches foreign keys off, if the database
+  /// can. Otherwise a new row is inserted with NULL for its references, and gets them in the
+  /// next pass. A row that is to be deleted loses them first.
   result<void> cut_references(const std::vector<std::size_t>& left) {
     TALLYMESH_CHECK(replica_.skip_foreign_keys());
     if (replica_.skips_foreign_keys()) return {};
@@ -1072,8 +1110,11 @@ private:
 
   // --- After the writes
 
-  /// R2.3: rows that triggers have changed must get their old values back. Returns the number
-  /// of deletes among the captured changes.
+  /// Takes what the capture has recorded out of the outbox (R2.2), and learns from it which
+  /// shared rows have changed. Triggers of the application may have changed more rows and
+  /// columns than we have written. Those must get their old values back (R2.3), so these become
+  /// goals too, and problems with them are blamed on `cause`. Returns the number of deletes
+  /// among the captured changes.
   result<std::uint64_t> note_side_effects(const row_key& cause) {
     TALLYMESH_TRY(const auto captured, replica_.take_captured());
     std::uint64_t deletes = 0;
@@ -1135,6 +1176,9 @@ private:
                               : "; give it the type and the precision that the writer has");
   }
 
+  /// R2.3: reads back each row that is not known to be right. If triggers fire, a row that
+  /// differs is written again, which can fire them again. Without triggers, the column itself
+  /// has changed the value, and a second write would not help.
   result<void> correct_all() {
     for (int correction = 0; violations_.empty(); ++correction) {
       TALLYMESH_CHECK(note_side_effects(goals_.empty() ? row_key() : goals_.front().cause));
@@ -1156,7 +1200,8 @@ private:
     return {};
   }
 
-  /// R2.4, R2.5
+  /// After all writes: the row must meet the constraints that the database has not checked
+  /// (R2.4), and the rows that referred to its old values must still have a parent (R2.5).
   result<void> check(goal& row) {
     if (row.write == nullptr || is(row, row_write::kind::clear)) return {};
     if (row.binding->rules.is_keyless) {
@@ -1226,8 +1271,9 @@ private:
     return fires_triggers_ && violations_.empty() ? correct_all() : result<void>();
   }
 
-  /// R2.3, R7.5: only the triggers show what has become of a row without a key. In SQLite they
-  /// can be off.
+  /// R2.3, R7.5: a row without a key cannot be read back. So the rows that the capture has
+  /// recorded must be exactly those that we have inserted. Nothing is checked if it has
+  /// recorded none; in SQLite its triggers can be off.
   result<void> check_appended() {
     for (const auto& binding : plan_.tables) {
       if (!appended_.contains(&binding.rules)) continue;
@@ -1274,6 +1320,8 @@ private:
 
 } // namespace
 
+/// Tries all rows under one savepoint, in sets where possible. A single locked row fails that,
+/// and then each row gets a savepoint of its own.
 result<std::map<row_key, local_row>> lock_local_rows(local_database& local, const plan& planned,
                                                      const applying::lock_rows& request) {
   const auto for_update = local.sql().fill("lock_for_update"),

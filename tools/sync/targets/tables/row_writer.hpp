@@ -1,5 +1,20 @@
 // Locks and writes rows of the application's tables for the applier, within a transaction of a
 // replica. Errors are those of the database. One thread.
+//
+// The applier says what each row must become. Plain statements would not be enough for that. A
+// column can round a value, a trigger can change a shared row, and a foreign key can delete
+// children that nobody has a copy of. The table would then differ from the chain without a
+// sign. So each write becomes a goal, and `write_local_rows` takes all goals through these
+// stages:
+//
+//   prepare  Copies what will be lost to tally_undo, and notes which rows refer to the old one.
+//            Follows the cascades that a person has confirmed.
+//   write    First in sets. After any surprise, row by row.
+//   correct  Reads the rows back, and writes again what triggers have changed (R2.3).
+//   check    Checks the constraints that the database has not (R2.4), and looks for orphans.
+//
+// A problem is blamed on the write that has caused it, and no later stage runs. The transaction
+// then has some of the writes, so the caller must roll it back.
 #pragma once
 
 #include "tools/sync/targets/tables/replica.hpp"

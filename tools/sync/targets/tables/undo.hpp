@@ -1,5 +1,10 @@
 // Lists and restores the copies in tally_undo (R4.1). It writes like the applier, so nothing is
 // sent. Errors are those of the database. One thread.
+//
+// Since the chain does not get the restored rows, the application's tables that have them
+// become unverified. If a new row has the key of a deleted one, it keeps its shared columns,
+// and gets only the local ones of the copy. Values that a restore overwrites get a copy
+// themselves.
 #pragma once
 
 #include "tools/sync/targets/tables/replica.hpp"

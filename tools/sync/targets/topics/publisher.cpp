@@ -219,7 +219,8 @@ public:
   }
 
 private:
-  /// Two processes would fence each other in turns.
+  /// Whether no process on another host has reported lately. Kafka would not keep two apart:
+  /// each would start again after it was fenced, and fence the other.
   bool is_alone() {
     constexpr std::int64_t max_report_age_ms = 15'000;
     const auto reports = chain_.node.syncs();
@@ -256,7 +257,7 @@ private:
     return names;
   }
 
-  /// K9. Empty if the topic can go on.
+  /// Why the topic needs a new snapshot (K9). Empty if it can go on.
   std::string reason_to_reload(const topic_writer& writer) const {
     if (writer.stored.key_schema != derived_name(writer.key_of({})))
       return "the type of its key has changed";
@@ -268,7 +269,7 @@ private:
     return {};
   }
 
-  /// Also those that Kafka has removed.
+  /// All that were ever written, also those that Kafka has removed since.
   result<std::uint64_t> count_records(const kafka::partition_list& partitions) {
     TALLYMESH_TRY(const auto ends, brokers_.end_offsets(partitions));
     return static_cast<std::uint64_t>(std::reduce(ends.begin(), ends.end()));
@@ -289,7 +290,7 @@ private:
     return {};
   }
 
-  /// The brokers learn of it a moment later.
+  /// Waits until the brokers know the topic, which takes a little longer than to create it.
   result<void> create_topic(const std::string& topic, std::optional<int> partitions) {
     TALLYMESH_CHECK(producer_.create_topic(topic, partitions));
     const auto is_known = [&] {
@@ -361,7 +362,8 @@ private:
     return make_error(errc::expired, "a contract or the account has changed");
   }
 
-  /// K8
+  /// K8: adds the cursors to the transaction that has the events, and commits both. Only then
+  /// are erasures confirmed.
   result<void> commit() {
     TALLYMESH_CHECK(check_rules());
     cursor_record stored{.owner = cursors_.owner, .recoveries = chain_.self.recoveries.size()};
@@ -400,7 +402,9 @@ private:
     return is_due ? commit() : result<void>();
   }
 
-  /// K9: it goes on after the last key that was committed.
+  /// K9: sends all rows at one height, and tombstones for the other keys of the topic. After a
+  /// crash it reads the same snapshot again, and skips the rows up to the last key that was
+  /// committed.
   result<void> send_snapshot(topic_writer& writer) {
     auto& cursor = writer.stored;
     TALLYMESH_TRY(auto vanished, read_keys(writer.topic));
@@ -410,7 +414,8 @@ private:
       TALLYMESH_CHECK(writer.send_tombstone(key));
       return commit_if_large();
     };
-    // A consumer can take a key of an earlier schema for one of the new rows.
+    // Keys of an earlier schema get their tombstones first. A consumer can take such a key for
+    // that of a new row, and would delete this row if the tombstone came after it.
     TALLYMESH_CHECK(vanished.take(writer.key_of({}), remove));
     const debezium::event_origin origin{cursor.height, 0, wall_clock_ms()};
     progress bar("sending " + cursor.table, 0);
@@ -427,8 +432,9 @@ private:
       TALLYMESH_CHECK(commit_if_large());
       return heartbeat();
     };
-    const auto send_retired =
-        [&](const std::vector<json::value>& page) -> result<void> { // R1.6
+    // R1.6: a snapshot lacks the retired rows, but they are not deleted, and must get no
+    // tombstone.
+    const auto send_retired = [&](const std::vector<json::value>& page) -> result<void> {
       for (const auto& retired : page) {
         const auto row = row_in(writer.schema, retired);
         vanished.erase(writer.key_of(row));

@@ -1,6 +1,16 @@
 // A synchronisation whose targets are topics of Kafka (K8 to K10 in RULES.md). All of its state
 // is one record, which is committed with the events. Errors are those of the brokers and the
 // node. One thread.
+//
+// If the cursors were stored apart from the events, a crash in between would send events twice,
+// or never. So both go into one transaction of Kafka, and a new producer fences the earlier one
+// before it reads the cursors.
+//
+// A topic is in one of two states. While its cursor has no `event_id`, it gets a snapshot,
+// which is committed in parts and goes on after `last_key`. Then it follows the chain's events.
+// It returns to the first state if rights or types change, or if the topic has lost events.
+// Consumers keep each key until its tombstone, so a snapshot also sends one for each key that
+// the topic has and the table lacks.
 #pragma once
 
 #include "tools/sync/kafka/client.hpp"
