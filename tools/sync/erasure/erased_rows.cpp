@@ -81,6 +81,8 @@ bool erased_rows::can_concern_sender() const {
   });
 }
 
+/// Adds a row for each local table that shares the order's table. Without any, it adds one all
+/// the same, because our own tables can still have values of the row.
 result<void> erased_rows::insert(const erased_row& order, const sync_state& state) {
   std::set<std::string> tables;
   for (const auto* bindings : {&plan_.tables, &plan_.blocked})
@@ -123,6 +125,7 @@ result<std::uint64_t> erased_rows::read_new_orders() {
   for (;;) {
     std::vector<json::value> orders;
     const auto add_order = [&](const client::row& order) {
+      // A part ends only with a block, because the next one begins above the height `through`.
       const auto height = count_at(order.fields, "height");
       if (orders.size() >= max_orders && height > through) return false;
       through = height;
@@ -246,6 +249,9 @@ result<whereabouts> erased_rows::locate(erased_row& row, const table_binding& bi
         return row.scope.is_earlier_key ? elsewhere : here; // an insert waits
     }
   }
+  // Walks back through the history of the key. `newest` is the last change that the local table
+  // has, `of_row` the last such change of the erased row, and `of_anyone` also counts changes
+  // of others that the table does not receive.
   std::optional<api::row_change> newest, of_row, of_anyone;
   const auto look = [&](const api::row_change& change) {
     if (is_followed && change.height <= row.height) return false;

@@ -2,6 +2,12 @@
 // where the row of each one is. It is restored together with the other tables, so a restored
 // database carries out all later orders again. Errors are those of the database and the
 // gateway. One thread.
+//
+// An order names a key of the chain, but the local row need not be under it. The application
+// can have given it a new key that is not sent yet, or can have deleted it and used the key for
+// someone else. To delete by the key would then leave the erased values, and remove a
+// stranger's row. So each order remembers its `local_key` and its stage while
+// verification/eraser follows the row.
 #pragma once
 
 #include "tools/sync/machines/erasure_scope.hpp"
@@ -45,9 +51,11 @@ struct erased_row {
 /// Whether the order erases the row with this identity. An unknown one counts as covered.
 result<bool> covers(chain_view& chain, const erased_row& order, const std::string& identity);
 
-/// R4.9: in a gap, a row whose erasure is open can have got any key. So each row is in doubt
-/// that the chain lacks, or has with other values in the erased fields. `on_chain`: the last
-/// change of the key that `row` would replace. Under its own key, the chain refuses the values.
+/// R4.9: whether this local row can be an erased one. In a gap of the log, a row whose erasure
+/// is open can have got any key. So each row is in doubt that the chain lacks, or has with
+/// other values in the erased fields. `on_chain`: the last change of the key that `row` would
+/// replace. Fields that are anonymised there do not count, because the chain refuses values for
+/// them.
 bool may_be_erased(const value_map& row, const last_change& on_chain,
                    std::span<const erased_row> orders, const table_binding& binding);
 
@@ -97,7 +105,8 @@ public:
   /// For orders that are open.
   result<void> set_stage(const std::vector<std::uint64_t>& numbers, erasure_stage stage);
 
-  /// It can change `local_key`.
+  /// Finds out whether the local row under `local_key` is the erased one. It changes
+  /// `local_key` if the chain shows that this database has moved the row.
   result<whereabouts> locate(erased_row& row, const table_binding& binding);
 
 private:

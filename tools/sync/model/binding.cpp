@@ -20,11 +20,14 @@ namespace {
 using contracts::field_kind;
 using database::cell_type;
 
-/// In SQLite's JSON, floats and bytes have a mark, and texts in columns without a type.
+/// Reads a value of SQLite, where each value has a type of its own. Our JSON marks floats and
+/// bytes, and also texts in columns without a type.
 database::cell dynamic_cell(const field_binding& binding, const json::value& input) {
   if (member(input, "hex")) return {cell_type::bytes, to_lower(text_at(input, "hex"))};
   const auto kind = binding.field->kind;
-  // A column without a type keeps '5' and 5.0, and the partner's would have 5.
+  // A column without a type can have the text '5' or the float 5.0. Both would pass as the
+  // integer 5, and the partner would get another value than ours. A suffix makes the field
+  // refuse them.
   if (binding.column.type.empty() && binding.rule.as <= configs::reading_as::text
       && !binding.rule.values) {
     if (member(input, "text") && (kind == field_kind::int64 || binding.field->is_float()))
@@ -62,7 +65,8 @@ bool is_verbatim(const field_binding& binding) {
              || (column.kind >= column_kind::date && column.kind <= column_kind::datetime));
 }
 
-/// MySQL and SQLite do not read every short text as the nearest float.
+/// MySQL and SQLite do not read every short text as the nearest float. So they get 20 digits of
+/// the exact value.
 database::cell float_literal(const std::string& text, bool is_single, bool is_sqlite) {
   if (text.ends_with("Infinity") && is_sqlite)
     return {cell_type::number, text.starts_with('-') ? "-9e999" : "9e999"};
@@ -103,6 +107,7 @@ bool shows_wall_time(const field_binding& binding) {
          && binding.column.kind == column_kind::datetime;
 }
 
+/// Reads the text that the database writes for a value of the column.
 database::cell cell_in(const field_binding& binding, std::string_view text) {
   if (is_verbatim(binding)
       && binding.column.kind == column_kind::float4) // MySQL writes it as a double
@@ -228,6 +233,8 @@ row_image image_of(const table_binding& table, const auto& value_of) {
   return image;
 }
 
+/// R7.1: notes what an update has added to each counter. A counter that is NULL, or whose value
+/// on the chain we cannot know, is sent like any other field.
 void add_differences(const table_binding& binding, entry& change) {
   if (!change.before || !change.after || change.before->key != change.after->key) return;
   for (const auto& name : binding.rules.counters) {
@@ -383,7 +390,8 @@ void table_binding::complete(entry& change) const {
         errc::malformed,
         settings.local + " has no key, so only its inserts are shared; discard this change");
   } else if (rules.is_keyless) {
-    // A restored database derives it again.
+    // R7.5: the `row_id` is derived from the entry. A restored database that sends it again
+    // derives the same one, and so adds no second row.
     const auto id =
         operation_id_of({.number = change.number, .created_ms = change.created_ms}, instance);
     put(change.after->values, row_id_field, row_id_from(id));
@@ -393,11 +401,14 @@ void table_binding::complete(entry& change) const {
     if (!*image) continue;
     (*image)->identities = ids_of(identities, (*image)->values);
     (*image)->parents = ids_of(parents, (*image)->values);
+    // R3.3: until its backfill, the chain lacks the old value of a field. So for an earlier
+    // entry, that value can be no condition.
     for (const auto& [field, last_entry] : backfills)
       if (change.number <= last_entry && change.action != entry_action::backfill)
         (*image)->unchecked.insert(field);
   }
-  // The row of another organisation gets its value from there.
+  // We may not store the row of another organisation, which sends the new field itself. With
+  // only its key left, the entry has no step.
   if (change.action == entry_action::backfill
       && !may_store(*declared, account.actor(), change.after->values))
     std::erase_if(change.after->values, [&](const auto& field) {
@@ -406,7 +417,7 @@ void table_binding::complete(entry& change) const {
   add_differences(*this, change);
   change.derive_keys();
   if (!change.before || !change.after || change.overwrites() || !change.old_key.empty()) return;
-  // An update sends only what it has changed.
+  // An update sends only what it has changed, so the texts that stay do not count for its size.
   for (const auto& [name, content] : change.after->values)
     if (const auto* text = content.as<std::string>();
         text && find(change.before->values, name)

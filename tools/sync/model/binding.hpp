@@ -1,5 +1,9 @@
 // Which columns of a local table are which fields of a table on the chain, and the conversion
 // of rows in both directions. Value types; any thread.
+//
+// Both directions must agree: a value that `cell_for` writes must be read back as the same
+// field value. The applier checks that after each write (R2.3), and comparisons rely on it.
+// That is why a table that is written needs a mapping that can be reversed (R3.2).
 #pragma once
 
 #include "configs/mapping/field_rule.hpp"
@@ -16,7 +20,7 @@ struct field_binding {
   local_column column;                       ///< without a name for a constant
   std::vector<std::string> former_columns{}; ///< old entries of the outbox can have these
 
-  /// R4.7: whether the column gets one when the field has no value.
+  /// R4.7: whether the column gets a placeholder when the field is anonymised.
   bool needs_placeholder() const { return field->is_personal && !column.is_nullable; }
   /// Whether a local value says nothing about a person: NULL, an empty text, or a placeholder.
   bool is_blank(const value& content) const;
@@ -60,8 +64,9 @@ struct table_binding {
   bool is_logged(const row_key& key) const;
   /// L9: a condition that selects the rows that are sent.
   std::string logged_condition(const dialect& sql) const;
-  /// The column that may be missing in the replica identity, because all rows that are sent
-  /// have one value there. Null if there is none.
+  /// The log shows of a deleted row only its replica identity, which need not have the column
+  /// that names the owner. That does no harm if all rows that we send have the same value
+  /// there. Returns that column in this case, and null otherwise.
   const field_binding* constant_owner() const;
 
   /// Derives all else of a captured change from its number, its time and its images.

@@ -224,6 +224,10 @@ static column_fields known_columns(const table_state& state, const contracts::ta
   return known;
 }
 
+/// A listed column that the table lacks may have been renamed. It then keeps its field, if an
+/// unlisted column has its id, or a person has named one. The fields that are left go to the
+/// unlisted columns, as offers, and then to the local ones. What still has no column is
+/// `missing`.
 column_match match_columns(const table_settings& table, const local_table& present,
                            const contracts::table& declared,
                            const contracts::principal& account, const table_state& state,

@@ -1,5 +1,10 @@
 // Which column of a table belongs to which field, while both the catalog and the contract
 // change. Pure; any thread.
+//
+// Names alone are not safe. A migration can drop the shared column `phone`, and give that name
+// to a private one, whose values would then go to all partners and stay in the chain's history.
+// So the state records each column's id or position, and a table whose columns are in doubt
+// waits for a person (R3.1).
 #pragma once
 
 #include "contracts/access/principal.hpp"

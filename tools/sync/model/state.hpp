@@ -89,7 +89,7 @@ constexpr auto names_of(state_key) {
                     "deletes_applied", "topic_schemas",    "sender_brake",
                     "last_decision"};
 }
-/// An empty text removes the row.
+/// Values to store. An empty text removes the row.
 using state_values = std::map<state_key, std::string>;
 
 /// From the rows of tally_state; without `tables`.

@@ -12,7 +12,10 @@ value_map comparable(const table_binding& binding, value_map row) {
 
 constexpr std::size_t half_bytes = sizeof(digest::raw) / 2;
 
-/// The first half covers the values as they are. In the second, blank personal ones are null.
+/// Whether a row is anonymised is known only at the chain's side, and by then the local row is
+/// a digest. So that digest serves both cases. Its first half covers the values as they are. In
+/// the second, blank personal ones are null. For an anonymised row of the chain, `content_of`
+/// zeroes the first half, and `is_same_content` then compares only the second (R4.7).
 static digest digest_of(const table_binding& binding, value_map row) {
   row = comparable(binding, std::move(row));
   auto both = hash(digest_kind::record, encode(row));

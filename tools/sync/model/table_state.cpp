@@ -19,6 +19,8 @@ void handle(table_state& state, const events::registered& event) {
 
 void handle(table_state& state, const events::created&) { state.is_created = true; }
 
+/// Each column remembers its field, which it gets again if the table returns to the file
+/// (R3.1).
 void handle(table_state& state, const events::left_file&) {
   table_state remembered{.is_created = state.is_created};
   for (const auto& [name, column] : state.columns)
@@ -121,7 +123,8 @@ void handle(table_state& state, const events::missing_rows_inserted&) {
 
 void handle(table_state& state, const events::caught_up&) { state.missed_since.reset(); }
 
-/// No catch-up may repeat those deletes.
+/// A catch-up follows the deletes above `missed_since`, and would remove the kept rows again.
+/// So that height moves up.
 void handle(table_state& state, const events::rows_kept& event) {
   if (state.missed_since) state.missed_since = event.height;
   state.verified.suspicion = "it has rows or values that the chain has removed";

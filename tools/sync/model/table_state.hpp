@@ -1,6 +1,13 @@
 // The life of one shared table: its state, and the one function that changes it. The database
 // keeps it as a row of tally_tables, with its columns in tally_columns. RULES.md has a diagram.
 // Pure; any thread.
+//
+// The state has three parts that change independently: `sending`, `receiving` and `verified`.
+// The sender, the applier, comparisons and commands all change it, in different sessions. If
+// each stored the state that it had read earlier, the end of a comparison could wipe a
+// suspicion that the applier has just raised. So they pass an event to
+// local_database::change_table, which applies it to the stored state, and writes only the
+// members that have changed.
 #pragma once
 
 #include "tools/sync/machines/rows.hpp"
@@ -35,7 +42,8 @@ enum class receiving_phase {
 };
 constexpr auto names_of(receiving_phase) { return std::array{"", "loading", "live"}; }
 
-/// R3.3
+/// R3.3: a column that becomes shared after the initial load must still send its present
+/// values.
 enum class backfill_phase { none, pending, queued };
 constexpr auto names_of(backfill_phase) { return std::array{"", "pending", "queued"}; }
 
@@ -58,7 +66,8 @@ struct column_state {
   bool operator==(const column_state&) const = default;
 };
 
-/// R8.3: a row that a TRUNCATE would remove.
+/// R8.3: where a TRUNCATE fires no trigger, we watch one row of the table. If it vanishes
+/// without a captured change, the table may have been truncated.
 struct witness {
   std::string key{};       ///< row_key::hex; empty if the table had no rows
   std::uint64_t entry = 0; ///< of the outbox: the row was there after this one
@@ -71,7 +80,8 @@ std::string prefix_of_values(const row_key& key);
 /// The same for a digest of all differences.
 inline constexpr std::string_view prefix_of_all = "all:";
 
-/// R6.1: whether the table is known to equal the chain.
+/// R6.1: whether the table is known to equal the chain. A cause begins in `suspicion`, moves to
+/// `comparing` when a comparison starts, and ends when no row is left in `skipped`.
 struct verification {
   std::string suspicion{}; ///< why it must be compared
   std::string comparing{}; ///< the same, from the start of that comparison
@@ -80,7 +90,7 @@ struct verification {
   std::uint64_t differences = 0, compared_ms = 0;
   /// Comparisons are numbered as they begin. Those below `first_valid` have been overtaken.
   std::uint64_t comparisons = 0, first_valid = 0;
-  std::string fingerprint{};  ///< of the catalog at the last look
+  std::string fingerprint{};  ///< of the catalog when it was last read
   std::string restore_seen{}; ///< the operation that has shown a restore
 
   sync::witness witness{};
@@ -221,10 +231,11 @@ struct comparison_ended {
   std::optional<std::string> accepted; ///< none: it stays
   std::string skipped;
   std::uint64_t now_ms = 0;
-  /// verification::comparisons before it read the rows. None: the result is of this moment.
+  /// verification::comparisons before it read the rows. None: it has just read them.
   std::optional<std::uint64_t> number{};
 };
-/// The digest of an accepted difference would confirm a guess of the row's values.
+/// Forgets that a difference of this row was accepted, because its digest would confirm a guess
+/// of the erased values.
 struct row_erased {
   row_key key;
 };

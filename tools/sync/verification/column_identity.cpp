@@ -1,5 +1,5 @@
 // A migration can drop the shared column `phone`, give that name to the local `phone_full`, and
-// add a new `phone_full`. Or it swaps the two names, and is taken back before we look. The list
+// add a new `phone_full`. Or it swaps the two names, and is reverted before we notice. The list
 // of columns is as before in both cases, and without ids of columns, the catalog only shows
 // that something was altered. To ask a person after each new index would be too much.
 //
@@ -100,6 +100,8 @@ private:
     });
   }
 
+  /// Collects the values that the rows with unsent changes have had (`seen`), and those that
+  /// these changes have put there (`written`).
   result<void> read_changes() {
     std::set<row_key> inserted;
     TALLYMESH_CHECK(each_entry("unsent_changes", [&](const entry& change) {
@@ -130,7 +132,9 @@ private:
     return {};
   }
 
-  /// Most rows can have NULL or a default in both of two columns, so it takes different values.
+  /// Two columns that were swapped can have the same NULL or default in most rows, which would
+  /// show nothing. So the sample takes a few rows for each of several different values of each
+  /// column.
   result<void> read_sample() {
     if (rows_.size() >= max_unsent_rows) return {};
     std::map<std::string_view, std::map<digest, std::size_t>> taken;
@@ -156,6 +160,9 @@ private:
     });
   }
 
+  /// Looks for a value of the row that neither an unsent change nor the chain's history
+  /// explains. It reads the history only as far as needed. If that has erased changes, a
+  /// missing value proves nothing.
   examination examine(const row_key& key, row_evidence& row) {
     if (!report_(++examined_rows_)) return make_error(errc::expired, "stopped by a signal");
     const auto find_unwritten = [&] {
@@ -190,6 +197,7 @@ private:
               row.is_changed ? doubt::scope::captured_changes : doubt::scope::table});
   }
 
+  /// False for the fields that can have a value which nobody has written to them.
   bool must_be_written(std::string_view field, const row_evidence& row) const {
     const std::string name(field);
     // E3: with the additions of partners, a counter can have a sum that nobody has written.

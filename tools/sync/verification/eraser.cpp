@@ -9,7 +9,8 @@ namespace {
 using applying::local_row, applying::row_write;
 using finding = row_trail::finding;
 
-/// For the functions that return whether the values are gone.
+/// Notes why the values are not gone yet. Returns false, so that a function of the eraser can
+/// return it.
 bool stays(erased_row& row, erasure_stage stage, std::string problem = {}) {
   row.stage = stage;
   row.problem = std::move(problem);
@@ -25,7 +26,8 @@ std::string request_to_application(const erased_row& row, const table_binding& b
              : "set " + joined(columns) + " in " + binding.settings.local + " to NULL or ''";
 }
 
-/// Orders hide the key of a row from an account that may not read it.
+/// Whether the account can have sent rows that it may not read. Orders hide the keys of such
+/// rows from it, so it cannot find them.
 bool may_store_unreadable_rows(const table_binding& binding) {
   const auto& declared = *binding.declared;
   const auto actor = binding.account.actor();
@@ -61,8 +63,9 @@ result<bool> eraser::advance(std::chrono::milliseconds time) {
     const bool is_gone = examined && *examined;
     TALLYMESH_CHECK(purge_undo(row, plan_.of_local(row.local_table)));
     if (is_gone || row.stage == erasure_stage::kept) TALLYMESH_CHECK(purge_records(row));
-    if ((is_gone || !row.is_open())
-        && !std::exchange(row.old_values, {}).empty()) // it would confirm a guess
+    // The digest of the old values would confirm a guess of them, so it goes as soon as they
+    // are gone.
+    if ((is_gone || !row.is_open()) && !std::exchange(row.old_values, {}).empty())
       TALLYMESH_CHECK(rows_.save(row));
     if (is_gone)
       purged.push_back(row);
@@ -101,7 +104,8 @@ result<bool> eraser::examine(erased_row& row, const sync_state& state) {
     return binding == nullptr || stays(row, kept, "its table has no key");
   }
   if (binding->settings.sends() && !plan_.can_send) return false;
-  // The position of the applier is that of tally_history too.
+  // Until the applier has passed the order, it can still write the values again. Its position
+  // counts too, because tally_history follows that.
   const bool is_mirror = binding->settings.is_mirror();
   if (binding->receives
       && (state.loaded_for != plan_.load_version || number_in(state.position) < row.height
@@ -124,6 +128,8 @@ result<bool> eraser::examine(erased_row& row, const sync_state& state) {
   return is_mirror ? examine_mirror(row, *binding) : examine_table(row, *binding);
 }
 
+/// Reads the local row under the order's present key, and returns those of its values that must
+/// go.
 result<eraser::sight> eraser::look_at(const erased_row& row, const table_binding& binding,
                                       local_database& local, const std::string& lock) {
   const auto found = read_local_row(local, binding, row.local_key, lock);
@@ -156,8 +162,13 @@ result<bool> eraser::examine_mirror(erased_row& row, const table_binding& bindin
   return purge_table(row, binding, seen);
 }
 
-/// The row is read first. So whatever has happened to it before is among the changes that the
-/// source then shows. A log shows them only later, so there the same row must be seen twice.
+/// The application can move, delete or insert the row while we search for it. Say that we first
+/// asked the source and then read the table: a new key in between would make the row seem gone.
+/// So the row is read first, and whatever has happened to it before is among the changes that
+/// the source then shows. If these give it another key, we read again.
+///
+/// A log shows changes only later. So there the row is remembered in `sights_`, and counts only
+/// if it is the same when the log has been sent up to that position.
 result<bool> eraser::examine_table(erased_row& row, const table_binding& binding) {
   using enum erasure_stage;
   const auto earlier = sights_.extract(row.number);
@@ -180,6 +191,7 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
   if (trail.state == finding::unsettled || !row.is_open()) return false;
   if (trail.state == finding::given_up)
     return stays(row, kept, "a person has kept a row that may be the erased one");
+  // Behind Kafka we cannot read the table. A dummy stands for the values that its events show.
   if (plan_.log.is_kafka && trail.has_values) seen.values = value_map{{"", true}};
   const bool is_logged = binding.is_logged(row.local_key);
   // Only the outbox shows that a row under the key of the deleted one is new.
@@ -232,7 +244,9 @@ result<bool> eraser::examine_absence(erased_row& row, const table_binding& bindi
   return true;
 }
 
-/// R4.8. It changes nothing unless the row still has the values that were seen.
+/// R4.8: deletes the row, or blanks its anonymised fields. If other rows refer to it, it is
+/// cleared instead of deleted. The row was `seen` without a lock, so it is locked and read
+/// again, and nothing changes unless it still has these values.
 result<bool> eraser::purge_table(erased_row& row, const table_binding& binding,
                                  const sight& seen) {
   if (binding.receives) { // the applier has its own way with a row that others refer to
@@ -292,6 +306,8 @@ result<bool> eraser::purge_table(erased_row& row, const table_binding& binding,
   return true;
 }
 
+/// Removes the erased values from the row's copies in tally_undo.
+///
 /// Without a binding, nothing says which columns had the fields, so whole copies go.
 result<void> eraser::purge_undo(const erased_row& row, const table_binding* binding) {
   const auto& sql = ours_.sql();
@@ -342,6 +358,8 @@ result<bool> eraser::purge_old_pages() {
   return done && !done->at(0).is_true("busy");
 }
 
+/// The chain takes one confirmation for all orders of an operation. So it is sent when none of
+/// them is open, and says `kept` if any of them is.
 result<void> eraser::confirm(copy_registration& copy) {
   // Behind Kafka, a new or old state cannot see again what has ended the confirmed orders.
   TALLYMESH_TRY(const auto settled_height, plan_.log.is_kafka ? rows_.read_new_orders() : 0);

@@ -7,6 +7,11 @@
 // to a table that only sends. So for each order we find the local row, and look at it. Values
 // that are still there are removed if we may write the table; otherwise the order stays open
 // for the application. Then each of our own tables is purged, and only then is it confirmed.
+//
+// Each call examines the open orders anew, so a crash only repeats work. erasure_stage has the
+// states of an order, of which `erased` and `kept` are final. A confirmation cannot be taken
+// back. So while it is unclear where the row is, no row is written, and the order does not end
+// as `erased`.
 #pragma once
 
 #include "tools/sync/copy_registration.hpp"
@@ -31,7 +36,7 @@ public:
   result<void> confirm(copy_registration& copy);
 
 private:
-  /// A local row at one moment.
+  /// A local row as it was read once.
   struct sight {
     row_key key;
     std::optional<value_map> values{}; ///< none: there was no row

@@ -37,7 +37,8 @@ result<repairing::inbox_state> read_inbox_state(local_database& local, const row
   return state;
 }
 
-/// An entry as an application would write it.
+/// Adds an entry as an application would write it, with the compared row of the chain as its
+/// condition.
 result<void> add_from_local(repair& out, const table_binding& binding, const difference& found,
                             const plan& planned, local_database& local, chain_view& chain,
                             const std::set<row_key>& being_erased, bool is_named) {
@@ -53,6 +54,9 @@ result<void> add_from_local(repair& out, const table_binding& binding, const dif
         return &other != &binding && other.settings.sends()
                && other.settings.chain == binding.settings.chain;
       });
+  // A local row with a value that does not fit its field cannot be sent. And a row that this
+  // table lacks must not be deleted if it can be of another table that sends to the same one on
+  // the chain.
   if (facts.is_local ? row->values.size() < binding.fields.size() : has_other_source) return {};
   if (!found.on_chain) {
     TALLYMESH_TRY(const auto last, last_change_of(chain.node, *binding.declared, found.key));
@@ -93,8 +97,9 @@ result<void> add_rows_without_key(repair& out, const comparison& compared,
 }
 
 /// R4.9: unless an open order has found its row, any local row that differs can be that one
-/// under another key. The process examines its orders only every few seconds, so a person must
-/// not be told to delete a row for one that has no problem.
+/// under another key. A repair would send the erased values again, so it is refused. The
+/// process examines its orders only every few seconds. So an order without a problem may be
+/// about to end, and the person is then told to wait, and not to delete a row.
 result<void> check_no_erased_row_is_sent(std::span<const erased_row> open,
                                          const table_binding& binding) {
   const auto lacks_row = [](const erased_row& order) {
@@ -139,7 +144,7 @@ result<repair> plan_repair(const comparison& compared, side source,
     if (!takes_all && !selected.contains(found.key)) continue;
     if (found.type != difference::kind::only_chain)
       TALLYMESH_CHECK(check_no_erased_row_is_sent(erasures, binding));
-    const bool is_logged = binding.is_logged(found.key); // L9
+    const bool is_logged = binding.is_logged(found.key); // L9: then only the log may send it
     const bool needs_snapshot = binding.rules.is_keyless || found.key.empty();
     if (is_logged && source == side::local && (!needs_snapshot || has_snapshots(planned))) {
       out.logged.insert(

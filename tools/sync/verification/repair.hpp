@@ -1,6 +1,11 @@
 // Repairs the differences that a comparison has found. The repairs go through inbox and outbox,
 // so the running process carries them out, by its usual rules. Errors are those of the database
 // and the gateway. One thread.
+//
+// To write the rows directly would be unsafe, because both sides have gone on since the
+// comparison. A request in the inbox is fetched when it is applied, and waits for unsent
+// changes. An entry in the outbox has the compared values of the chain as its condition, and so
+// overwrites no newer change.
 #pragma once
 
 #include "tools/sync/machines/repair.hpp"

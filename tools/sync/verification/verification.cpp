@@ -44,7 +44,8 @@ std::uint64_t count_unaccepted(const std::vector<std::string>& marks,
 }
 
 /// For verification::skipped: the rows that this comparison and the earlier ones have all
-/// skipped.
+/// skipped. A busy table always has some rows with unsent changes, so no single comparison
+/// reaches all. But a suspicion can end as soon as each row has been reached by one of them.
 std::string still_skipped(const comparison& compared, const std::string& earlier) {
   constexpr std::size_t max_keys = 500;
   const std::string too_many = "*";

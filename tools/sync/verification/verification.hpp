@@ -1,5 +1,10 @@
 // R6.1: when a table is compared with the chain, and what its state remembers of the result.
 // Errors are those of the database, the source and the gateway. One thread.
+//
+// A change can bypass the capture, as while a trigger is dropped, and then no queue shows that
+// the copies differ. So whatever could have allowed that leaves a suspicion in the table's
+// state, and only a comparison or a person ends it. Differences that a person has accepted are
+// remembered as digests, so that they are not reported again, while new ones are.
 #pragma once
 
 #include "tools/sync/erasure/erased_rows.hpp"
