@@ -98,6 +98,7 @@ result<void> each_change(client::connection& node, const std::string& table,
                          const client::row_key& key, std::uint64_t through,
                          const std::function<bool(const api::row_change&)>& visit) {
   std::optional<std::string> before;
+  // Most callers need only the last change, so the first page is small.
   for (std::int64_t limit = 2;; limit = 500) {
     const auto page =
         node.history(table, key, {{"limit", limit}, {"before", before}, {"follow", "false"}});
@@ -240,8 +241,10 @@ result<std::vector<key_change>> key_changes_since(client::connection& node,
 
 } // namespace
 
-/// One operation can move several rows between the same two keys. They arrive in the order in
-/// which they have left.
+/// The history is kept by key, and shows a rekey as a departure under one key and an arrival
+/// under the other. So this finds the row's first departure, looks for its arrival in the
+/// history of the new key, and goes on from there. One operation can move several rows between
+/// the same two keys. They arrive in the order in which they have left.
 result<row_key> present_key_of(client::connection& node, const table_binding& binding,
                                row_key key, std::uint64_t since, std::uint64_t through) {
   TALLYMESH_TRY(auto changes, key_changes_since(node, binding, key, since, through));

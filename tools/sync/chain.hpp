@@ -66,7 +66,8 @@ result<void> each_change(client::connection& node, const contracts::table& decla
                          const row_key& key, std::uint64_t through,
                          const std::function<bool(const api::row_change&)>& visit);
 
-/// The rows that are being erased. Their history shows this only a moment later.
+/// The rows whose erasure is ordered but not finished. Their history shows it only a little
+/// later.
 result<std::set<row_key>> ordered_erasures(client::connection& node);
 
 /// By row_key::hex, the height of the last erasure of a whole row under each key.

@@ -1,6 +1,11 @@
 // A file of `tally sync` as a copy in the chain's register (contracts/builtin/copies.hpp): how
 // it gets there and leaves, and the erasures that it must confirm. Errors are also those of the
 // gateway. One thread.
+//
+// An erasure is complete only when each registered copy has confirmed it. If a database could
+// get rows before it is registered, an erasure in between would be certified while the database
+// keeps the values. So `start` comes before the first row. From then on, the copy answers for
+// all orders in its tables, also while it is stopped.
 #pragma once
 
 #include "tools/sync/chain.hpp"

@@ -83,6 +83,8 @@ result<block_run> change_feed::read_run(client::connection& node, const std::str
                                   std::make_move_iterator(unfinished_.end()));
     unfinished_.erase(end, unfinished_.end());
     block_run run{std::exchange(unfinished_, std::move(rest)), {next_, page.height}};
+    // The page has ended within a block, so the cursor stays at the last event that the run
+    // has.
     if (event_place::from_id(next_).number != 0)
       run.end.id = run.events.empty() ? after : run.events.back().id;
     end_ = run.end.id;
@@ -117,6 +119,9 @@ result<chain_event> change_feed::event_of(client::event received) {
   return event;
 }
 
+/// The erasure of a live row comes as a delete, and then an erasure in the same operation. A
+/// target must not take the first for an ordinary delete, which could pause, or leave a copy
+/// for undo.
 void change_feed::mark_delete_of(const chain_event& erasure) {
   for (auto event = unfinished_.rbegin();
        event != unfinished_.rend() && event->operation == erasure.operation; ++event)
@@ -155,7 +160,8 @@ result<std::string> rules_version(chain_view& chain, const std::vector<std::stri
   return joined(parts);
 }
 
-/// The id of a place after the beginning of a recovery's block ends with its fingerprint.
+/// A recovery uses the heights of lost blocks again. So an id in the blocks after one ends with
+/// its fingerprint, which tells it from the same position of the lost chain.
 std::string id_after(const client::session& session, std::uint64_t height) {
   std::string suffix;
   for (const auto& each : session.recoveries)

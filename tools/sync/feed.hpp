@@ -1,6 +1,11 @@
 // Reads the events of the chain for targets. It cuts them into whole blocks, and knows what a
 // recovery of the mesh does to cursors. Errors are those of the gateway. One thread, and a
 // second one that can read ahead.
+//
+// A page of events can end in the middle of a block, and so of a transaction. A target that
+// committed such a page would show half of it. So the feed keeps the events of an unfinished
+// block until the rest has come, and each cursor lies between two blocks. It stores nothing: a
+// request from another position than the end of the last run simply drops what was kept.
 #pragma once
 
 #include "tools/sync/chain.hpp"

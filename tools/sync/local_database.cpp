@@ -40,7 +40,8 @@ result<local_database> local_database::open(const settings& file) {
   return opened;
 }
 
-/// Root may run it once before the service does.
+/// An administrator may try `run` as root before the service starts. The service could not
+/// write a state file that belongs to root.
 static void give_to_owner_of_folder(const std::filesystem::path& file) {
   struct stat folder {};
   if (::geteuid() == 0 && ::stat(("." / file).parent_path().c_str(), &folder) == 0)
@@ -129,8 +130,9 @@ result<void> local_database::check_shape(const local_table& table) {
   return make_error(errc::expired, "the definition of " + table.name + " has changed");
 }
 
-/// MariaDB and MySQL tell only the second of a definition, so another one within it would not
-/// show. No event says that it has passed.
+/// MariaDB and MySQL tell only the second in which a table was last altered. A second change
+/// within that second would leave the `definition` as it is. So this polls until that second
+/// has passed.
 result<void> local_database::settle_definition(const local_table& table) {
   using namespace std::chrono_literals;
   const auto query = sql().fill("was_just_altered", {{"table_name", sql().quoted(table.name)}});
@@ -142,7 +144,8 @@ result<void> local_database::settle_definition(const local_table& table) {
   return check_shape(table);
 }
 
-/// Old servers do not know all of its settings.
+/// Runs the statements of a section, and ignores errors, because old servers do not know all
+/// settings.
 void local_database::try_all(std::string_view section) {
   for (const auto& statement : sql().script(section))
     std::ignore = run(statement);

@@ -1,5 +1,10 @@
 // The organisation's database: a session with its dialect, and the state of the
 // synchronisation. Errors are those of database::session. One thread.
+//
+// It stands for up to three things. Normally our tables `tally_*` are in the application's
+// database, so that they commit together with its rows. With a log, they can be in a file of
+// SQLite instead, and with Kafka the catalog comes from topics. So use `ours()` for statements
+// on our tables. `state`, `set_state` and `change_table` do that by themselves.
 #pragma once
 
 #include "tools/sync/kafka/topic_catalog.hpp"
@@ -70,7 +75,7 @@ public:
 
   /// The server then ends the session of a frozen process, which releases its locks.
   void limit_idleness() { try_all("limit_idleness"); }
-  /// For long work in other sessions.
+  /// Lifts that limit while `work` uses other sessions, and this one is idle.
   result<void> while_idle(const std::function<result<void>()>& work);
 
   // --- Transactions

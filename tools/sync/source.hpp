@@ -10,7 +10,7 @@
 
 namespace tallymesh::tally::sync {
 
-/// How long work shows that it goes on.
+/// Callbacks by which long work shows that it goes on.
 struct load_progress {
   /// `table`: empty for all. `rows` of `total` are done. Returns false to stop.
   std::function<bool(const std::string& table, std::uint64_t rows, std::uint64_t total)> report;

@@ -1,5 +1,10 @@
 // What waits for a person, as the node shows it to its administrators, and what they decide
 // there. `tally sync run` owns it. One thread.
+//
+// A decision arrives seconds or minutes after the report that it answers. Meanwhile the row can
+// have changed on the chain, or more transactions can wait behind the entry. The person would
+// then overwrite or discard what they have never seen (R4.6). So each entry has a version that
+// covers what was shown. The decision returns it, and takes effect only if it still holds.
 #pragma once
 
 #include "tools/sync/commands/status/status.hpp"

@@ -42,8 +42,8 @@ result<origin_check::last_report> origin_check::ask_node() const {
   last_report newest;
   for (const auto& report : reports) {
     const auto age_ms = report.age_ms;
-    // Only the account's own reports have a problem. Any other account could claim our
-    // instance.
+    // Any account could claim our instance, so only our own account's reports count. Only those
+    // have the member `problem`.
     if (!report.problem || report.instance != instance_ || instance_.empty()
         || (newest.sender && newest.age_ms < age_ms))
       continue;
@@ -105,6 +105,7 @@ result<void> origin_check::claim(const std::function<bool()>& is_stopping) {
   if (instance_.empty()) return {};
   for (std::int64_t earlier_age_ms = 0;;) {
     TALLYMESH_TRY(auto last, ask_node());
+    // If the report is younger than at the last poll, the other process has reported again.
     if (last.sender && last.sender->state == last_sender::activity::recent
         && last.age_ms < earlier_age_ms)
       last.sender->state = last_sender::activity::running;
@@ -147,7 +148,9 @@ result<void> origin_check::promote() {
   return local_->set_state({{state_key::is_copy, ""}});
 }
 
-/// The node first, or the next start would take its last report for that of a rival.
+/// Makes this location the known one. The node is told first. After a crash in the other order,
+/// the next start would take the node's last report, from the old location, for that of a
+/// rival.
 result<void> origin_check::record() {
   auto report = report_of({}, process_state::stopped, "", 0);
   add_identity(report);

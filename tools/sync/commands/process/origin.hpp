@@ -1,5 +1,13 @@
 // Finds out whether a database is the one that may send, or a copy of it (R5.4). Errors are
 // those of the database and the gateway. One thread.
+//
+// A clone for tests has our tables and the same file, and would send its test data to all
+// partners. The process lock does not help, because the clone has its own. But both report to
+// the same node. So each report has the database's instance and location, and machines/guards
+// decides from the last one.
+//
+// A database that has been seen beside its original is marked as a copy, until a person
+// promotes it. Otherwise it would take over the next time that the original stops.
 #pragma once
 
 #include "tools/sync/local_database.hpp"

@@ -56,7 +56,8 @@ result<void> without_exceptions(const std::function<result<void>()>& work) {
   }
 }
 
-/// Nothing also while it has an error.
+/// The new settings, if the file has changed. Nothing while it has an error, so that the
+/// process goes on with the old ones.
 std::optional<settings> changed_file(const settings& file) {
   const auto text = configs::read_file(file.path);
   if (!text || *text == file.text) return std::nullopt;
@@ -78,10 +79,12 @@ public:
   /// Creates what is missing, and does the initial loads in both directions.
   result<void> start() {
     TALLYMESH_TRY(lock_, process_lock::take(file_, local_));
+    // R1.3: if the node itself bars the account, the mirrors lose their rows.
     if (const auto self = chain_.node.whoami();
         !self && self.error().code == errc::forbidden
         && is_absent_or_forbidden(self.error())
-        // Only a recovery removes an account, and the mirrors can then be the last copy.
+        // A removed account is an exception. Only a recovery removes one, and the mirrors can
+        // then be the last copy.
         && !self.error().context.ends_with("no such account")) {
       TALLYMESH_TRY(const bool has_emptied, empty_mirrors(local_.ours()));
       if (has_emptied) log_line("emptied the mirrors, because the account may no longer read");
@@ -122,6 +125,7 @@ public:
     return sent ? applied : sent;
   }
 
+  /// For `run --once`: sends, applies, erases and compares, one after the other in this thread.
   result<status> run_until_level() {
     TALLYMESH_CHECK(send_and_apply());
     TALLYMESH_CHECK(finish_erasures());
@@ -162,7 +166,9 @@ public:
       state = process_state::paused;
     const auto head = head_height(chain_.node, false);
     auto report = report_of(last_status_, state, problem, head ? *head : 0);
-    if (state != process_state::stopped) // their rows could be erased later
+    // The node keeps the last report. Entries have values of rows, which could be erased while
+    // we are stopped.
+    if (state != process_state::stopped)
       report.entries =
           entries_.describe(last_status_, local_.ours(), {plan_, chain_}, head ? *head : 0);
     report.decisions = outcomes_;
@@ -172,10 +178,12 @@ public:
       if (progress) report.copy = std::move(*progress);
       has_read_all = progress.has_value();
     }
-    // The node would go on showing the tables as they were last reported.
+    // Without new facts, the node would go on showing the tables as they were last reported.
     if (!has_read_all && state != process_state::stopped)
       report.state = name_of(process_state::failing);
-    if (now) origin_->add_identity(report); // otherwise a standby may take over at once
+    // If we cannot read our database, it may have failed over. A report without our identity
+    // lets the successor take over at once.
+    if (now) origin_->add_identity(report);
     const auto response = heartbeat_.send(chain_.node, report);
     if (response) outcomes_.clear();
     requests_ = response ? *response : api::sync_requests();
@@ -209,8 +217,10 @@ private:
     heartbeat_.prepare(std::nullopt);
   }
 
-  /// R3.1: a load counts as written, so it must not have the values of other columns. No table
-  /// can be altered while the transaction that has read it is open.
+  /// R3.1: the values of a load later count as proof of what a column had. So the load must not
+  /// have read other columns, after a migration since the plan. No table can be altered while
+  /// the transaction that has read it is open, so the definitions are checked just before its
+  /// commit.
   result<void> carry_out(set_up_step step) {
     if (step.action != set_up_step::kind::read_rows) return local_.carry_out(step);
     TALLYMESH_INVARIANT(step.sql.back() == "commit");
@@ -222,6 +232,9 @@ private:
     return done;
   }
 
+  /// Makes the plan, carries out its steps, and plans again, so that `plan_` describes the
+  /// database as it is now. A first set-up is tried out beforehand, and does not begin while
+  /// there is any problem.
   result<void> set_up(bool is_repeated = false) {
     if (!is_repeated) {
       TALLYMESH_TRY(plan_, survey_and_plan(file_, local_, chain_));
@@ -258,7 +271,9 @@ private:
     return is_repeated ? confirm_definitions(plan_, local_, chain_, report) : set_up(true);
   }
 
-  /// R4.5. Errors: also expired, if nothing is lost after all.
+  /// R4.5: after a recovery that has lost blocks, the mirrors are frozen in case they are the
+  /// last copy. This finds out whether they really have anything that the chain lacks. Errors:
+  /// also expired, if nothing is lost after all, so that the next plan lets them go on.
   result<void> look_for_lost_rows() {
     TALLYMESH_TRY(const auto state, local_.state());
     if (!plan_.keeps_lost_rows) return {};
@@ -284,7 +299,7 @@ private:
     return make_error(errc::expired, "no mirror has a row of the lost blocks");
   }
 
-  /// Returns whether an order needs another look after the next changes.
+  /// Returns whether an order should be examined again after the next changes.
   result<bool> erase(std::chrono::milliseconds time) {
     TALLYMESH_TRY(const bool has_work, eraser_->advance(time));
     TALLYMESH_CHECK(eraser_->confirm(*copy_));
@@ -330,6 +345,8 @@ private:
     return done;
   }
 
+  /// Sends until the chain has all that was committed at the call, or the rest waits for a
+  /// person. Errors: also unavailable, if the mesh delays the rounds for 20 seconds.
   result<void> send_present_entries() {
     TALLYMESH_TRY(const auto newest, source_->end_position());
     for (auto last_change = steady::now(); !is_stopping();) {
@@ -516,6 +533,7 @@ private:
     return {};
   }
 
+  /// The periodic work of the main thread, in place of a round of the sender.
   result<sending::end_round> maintain() {
     next_maintenance_ = steady::now() + maintenance_interval;
     if (auto is_alone = origin_->watch(); !is_alone) {

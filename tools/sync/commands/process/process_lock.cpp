@@ -76,7 +76,7 @@ private:
   sql_arguments arguments_;
 };
 
-/// The lock of a process that has just ended can last a moment longer.
+/// The lock of a process that has just ended can last a little longer.
 result<void> wait_for_lock(const std::function<result<bool>()>& try_take) {
   using namespace std::chrono_literals;
   result<bool> has_lock = false;

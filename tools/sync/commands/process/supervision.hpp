@@ -1,6 +1,11 @@
 // Watches over `tally sync run` from outside the threads that work, so that none of their
 // blocking calls needs code of its own (R6.8). It ends the process after a signal, and tells
 // the node what a blocked process is waiting for. Any thread.
+//
+// Say that a commit waits for a standby that is down. The main thread can then neither report
+// nor notice a signal, and `status` would only see silence. So a thread of `heartbeat` repeats
+// the last report, with the statement that blocks. It marks its location, so that a successor
+// does not take it for a sign that this process still sends.
 #pragma once
 
 #include "tools/cli/command.hpp"
@@ -15,7 +20,7 @@ void log_line(const std::string& text);
 
 /// After SIGINT or SIGTERM, `is_stopping` asks the work to end. If it has not ended a few
 /// seconds later, the process exits with `if_blocked`. That loses nothing, since it may be
-/// killed at any moment. A second signal ends it at once.
+/// killed at any time. A second signal ends it at once.
 void stop_on_signals(exit_code if_blocked);
 bool is_stopping();
 
