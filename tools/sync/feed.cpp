@@ -10,19 +10,19 @@ event_place event_place::from_id(std::string_view id) {
 
 result<void> change_feed::deliver(std::span<target* const> targets,
                                   std::chrono::milliseconds wait) {
-  const auto place_of = [](const target* each) {
-    return event_place::from_id(each->cursor().id);
+  const auto place_of = [](const target* receiver) {
+    return event_place::from_id(receiver->cursor().id);
   };
   std::set<std::string> tables;
-  for (const auto* each : targets)
-    tables.merge(each->tables());
+  for (const auto* receiver : targets)
+    tables.merge(receiver->tables());
   TALLYMESH_TRY(const auto run,
                 read(tables, std::ranges::min(targets, {}, place_of)->cursor().id, wait));
-  for (auto* each : targets) {
-    if (event_place::from_id(run.end.id) < place_of(each)) continue;
+  for (auto* receiver : targets) {
+    if (event_place::from_id(run.end.id) < place_of(receiver)) continue;
     const auto first =
-        std::ranges::upper_bound(run.events, place_of(each), {}, &chain_event::place);
-    TALLYMESH_CHECK(each->take({first, run.events.end()}, run.end));
+        std::ranges::upper_bound(run.events, place_of(receiver), {}, &chain_event::place);
+    TALLYMESH_CHECK(receiver->take({first, run.events.end()}, run.end));
   }
   return {};
 }
@@ -164,9 +164,9 @@ result<std::string> rules_version(chain_view& chain, const std::vector<std::stri
 /// its fingerprint, which tells it from the same position of the lost chain.
 std::string id_after(const client::session& session, std::uint64_t height) {
   std::string suffix;
-  for (const auto& each : session.recoveries)
-    if (height > each.kept_height)
-      suffix = "-" + each.fingerprint.substr(0, 4) + each.fingerprint.substr(5, 4);
+  for (const auto& recovery : session.recoveries)
+    if (height > recovery.kept_height)
+      suffix = "-" + recovery.fingerprint.substr(0, 4) + recovery.fingerprint.substr(5, 4);
   return std::to_string(height + 1) + "-0" + suffix;
 }
 

@@ -72,8 +72,8 @@ result<local_database> local_database::open(std::unique_ptr<database::session> s
 }
 
 result<void> local_database::run_all(const statements& all) {
-  for (const auto& each : all) {
-    TALLYMESH_CHECK(run(each));
+  for (const auto& statement : all) {
+    TALLYMESH_CHECK(run(statement));
   }
   return {};
 }

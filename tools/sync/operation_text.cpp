@@ -41,16 +41,16 @@ bool fit_into_set(const step& first, const step& other) {
 void write_rows(text::json_out& out, const std::vector<const step*>& steps) {
   if (steps.front()->action == entry_action::remove) {
     out.key("keys").begin_array();
-    for (const auto* each : steps)
-      out.typed(each->arguments);
+    for (const auto* change : steps)
+      out.typed(change->arguments);
   } else {
     out.key("fields").begin_array();
     for (const auto& field : *steps.front()->arguments.as<value_map>())
       out.typed(value(field.first));
     out.end_array().key("rows").begin_array();
-    for (const auto* each : steps) {
+    for (const auto* change : steps) {
       out.begin_array();
-      for (const auto& field : *each->arguments.as<value_map>())
+      for (const auto& field : *change->arguments.as<value_map>())
         out.typed(field.second);
       out.end_array();
     }
@@ -66,16 +66,16 @@ void write_set(text::json_out& out, const std::vector<const step*>& steps,
   out.field("action", name_of(first.action)).key("arguments").begin_object();
   out.field("table", first.target.substr(dot + 1)).field("independent", is_independent);
   write_rows(out, steps);
-  const auto has_same_word = [&](const step* each) {
-    return each->expect == first.expect && !first.expect.as<value_map>();
+  const auto has_same_word = [&](const step* change) {
+    return change->expect == first.expect && !first.expect.as<value_map>();
   };
   if (std::ranges::all_of(steps, has_same_word)) {
     out.key("expect").typed(first.expect).end_object();
     return;
   }
   out.key("expect").begin_array();
-  for (const auto* each : steps)
-    out.typed(each->expect);
+  for (const auto* change : steps)
+    out.typed(change->expect);
   out.end_array().end_object();
 }
 
@@ -137,7 +137,7 @@ std::string steps_text(const std::vector<step>& steps) {
 
 std::string operation_text(const std::string& id, const std::vector<const step*>& steps,
                            bool is_load) {
-  const auto fits = [&](const step* each) { return fit_into_set(*steps.front(), *each); };
+  const auto fits = [&](const step* change) { return fit_into_set(*steps.front(), *change); };
   if (steps.size() > 1 && !std::ranges::all_of(steps, fits)) return transaction_text(id, steps);
   std::string text;
   text::json_out out(text);

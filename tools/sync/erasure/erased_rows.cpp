@@ -253,7 +253,7 @@ result<whereabouts> erased_rows::locate(erased_row& row, const table_binding& bi
   // has, `of_row` the last such change of the erased row, and `of_anyone` also counts changes
   // of others that the table does not receive.
   std::optional<api::row_change> newest, of_row, of_anyone;
-  const auto look = [&](const api::row_change& change) {
+  const auto note_change = [&](const api::row_change& change) {
     if (is_followed && change.height <= row.height) return false;
     const bool is_of_order =
         change.height == row.height && !change.new_key
@@ -273,7 +273,7 @@ result<whereabouts> erased_rows::locate(erased_row& row, const table_binding& bi
     // The table has its own changes before it applies their blocks. The outbox shows only those
     // after the order.
     TALLYMESH_CHECK(each_change(chain_.node, *binding.declared, row.local_key,
-                                std::max(through, row.height), look));
+                                std::max(through, row.height), note_change));
     // A change of others rewrites all shared columns, but its own leaves them as they are.
     if (of_row && of_row->new_key && of_row->height >= row.height
         && !(of_row->erased && row.is_whole()) && of_row->author == chain_.self.account)

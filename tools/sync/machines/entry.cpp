@@ -173,10 +173,10 @@ std::optional<unsendable> unreadable_part(const entry& change) {
 }
 
 /// Adds those of `links` that `others` lacks, with a prefix.
-void add_new_links(link_ids& to, const link_ids& links, const link_ids& others,
+void add_new_links(link_ids& out, const link_ids& links, const link_ids& others,
                    std::string_view prefix = "") {
   for (const auto& link : links)
-    if (!others.contains(link)) to.insert(std::string(prefix) + link);
+    if (!others.contains(link)) out.insert(std::string(prefix) + link);
 }
 
 std::string id_with(const entry& first, const std::string& instance, const std::string& name) {

@@ -87,9 +87,9 @@ private:
   static digest digest_of(const value& content) {
     return hash(digest_kind::record, encode(content));
   }
-  void add(std::set<field_value>& to, const value_map& row) const {
+  void add(std::set<field_value>& digests, const value_map& row) const {
     for (const auto& found : digests_of(row))
-      to.insert(found);
+      digests.insert(found);
   }
 
   /// `section`: a query for entry_columns.

@@ -204,8 +204,8 @@ inbox_status status_for(const violation& found) {
 
 } // namespace
 
-std::vector<effect> applier::handle(event happened) {
-  std::visit([this](auto& content) { on(std::move(content)); }, happened);
+std::vector<effect> applier::handle(event received) {
+  std::visit([this](auto& content) { on(std::move(content)); }, received);
   return std::exchange(effects_, {});
 }
 
@@ -384,8 +384,8 @@ void applier::brake_transaction(std::span<row_change> transaction,
 /// Adds a change to the task of its key. `id`: the transaction that it waits with, if there is
 /// one.
 void applier::fold(row_change later, std::optional<batch_order::transaction_id> id) {
-  const auto [place, is_first] = batch_.tasks.try_emplace(later.key);
-  auto& row = place->second;
+  const auto [found, is_first] = batch_.tasks.try_emplace(later.key);
+  auto& row = found->second;
   if (later.action == change_action::remove && later.number == 0
       && later.kind == row_kind::local && !later.is_own && later.new_key.empty())
     later.deleted_by = later.whole_transaction();

@@ -229,7 +229,7 @@ class applier {
 public:
   explicit applier(options chosen) : options_(std::move(chosen)) {}
 
-  std::vector<effect> handle(event happened);
+  std::vector<effect> handle(event received);
 
 private:
   enum class phase { idle, reading_inbox, fetching, locking, writing };

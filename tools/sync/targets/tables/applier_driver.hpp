@@ -79,14 +79,15 @@ private:
 
   // loads.cpp
   result<void> load(const sync_state& state, const progress_report& count);
-  result<void> load_mirrors(const sync_state& state, std::uint64_t at, bool reads_blocks_again,
-                            const progress_report& count);
-  result<void> load_mirror(const table_binding& binding, std::uint64_t at,
+  result<void> load_mirrors(const sync_state& state, std::uint64_t snapshot_height,
+                            bool reads_blocks_again, const progress_report& count);
+  result<void> load_mirror(const table_binding& binding, std::uint64_t snapshot_height,
                            const progress_report& count);
   result<void> load_retired_rows(const table_binding& binding, std::uint64_t since,
-                                 std::uint64_t at, const progress_report& count);
-  result<void> advance_mirrors(const std::set<const table_binding*>& mirrors, std::uint64_t at,
-                               bool reads_blocks_again, const progress_report& count);
+                                 std::uint64_t snapshot_height, const progress_report& count);
+  result<void> advance_mirrors(const std::set<const table_binding*>& mirrors,
+                               std::uint64_t snapshot_height, bool reads_blocks_again,
+                               const progress_report& count);
   result<void> load_local_tables(const sync_state& state, const progress_report& count);
   result<void> insert_missing_rows(const table_binding& binding, const progress_report& count);
   result<void> catch_up(const table_binding& binding, const progress_report& count);

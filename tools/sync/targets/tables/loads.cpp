@@ -56,10 +56,10 @@ result<void> applier_driver::start(const progress_report& report) {
 /// Mirrors that have changed start again from a snapshot. The other tables skip no event,
 /// because only events say which fields have changed.
 result<void> applier_driver::load(const sync_state& state, const progress_report& count) {
-  TALLYMESH_TRY(const auto at, head_height(chain_.node, true));
+  TALLYMESH_TRY(const auto snapshot_height, head_height(chain_.node, true));
   TALLYMESH_CHECK(local_.set_state({{state_key::loaded_for, ""}}));
   mirror_height_ = state.height;
-  auto local_height = at;
+  auto local_height = snapshot_height;
   for (const auto* tables : {&plan_.tables, &plan_.blocked})
     for (const auto& binding : *tables)
       if (is_local(&binding)) {
@@ -73,20 +73,21 @@ result<void> applier_driver::load(const sync_state& state, const progress_report
                         : keeps_history ? state.position
                                         : "0-0";
   const auto done = [&]() -> result<void> {
-    TALLYMESH_CHECK(load_mirrors(state, at, local_height < at, count));
+    TALLYMESH_CHECK(
+        load_mirrors(state, snapshot_height, local_height < snapshot_height, count));
     for (const auto& binding : plan_.tables)
       if (binding.receives) {
         TALLYMESH_CHECK(local_.change_table(
             binding.settings.local,
-            table_events::reloaded{binding.load_version, at, state.local_height}));
+            table_events::reloaded{binding.load_version, snapshot_height, state.local_height}));
       }
     TALLYMESH_CHECK(keeps_history ? result<void>() : local_.execute("clear_history"));
-    TALLYMESH_CHECK(local_.set_state({{state_key::height, std::to_string(at)},
+    TALLYMESH_CHECK(local_.set_state({{state_key::height, std::to_string(snapshot_height)},
                                       {state_key::local_height, std::to_string(local_height)},
                                       {state_key::position, position},
                                       {state_key::history_for, history},
                                       {state_key::loaded_for, plan_.load_version}}));
-    TALLYMESH_CHECK(claim_mirror_height(local_, plan_, at));
+    TALLYMESH_CHECK(claim_mirror_height(local_, plan_, snapshot_height));
     return local_.run_all({"commit"});
   }();
   if (!done) std::ignore = local_.run("rollback");
@@ -94,7 +95,8 @@ result<void> applier_driver::load(const sync_state& state, const progress_report
 }
 
 /// Begins the transaction of the load.
-result<void> applier_driver::load_mirrors(const sync_state& state, std::uint64_t at,
+result<void> applier_driver::load_mirrors(const sync_state& state,
+                                          std::uint64_t snapshot_height,
                                           bool reads_blocks_again,
                                           const progress_report& count) {
   auto waiting_tables = plan_.receivers;
@@ -119,16 +121,17 @@ result<void> applier_driver::load_mirrors(const sync_state& state, std::uint64_t
   TALLYMESH_CHECK(local_.execute("delete_inbox_rows_of_other_tables",
                                  {{"targets", local_.sql().text_list(waiting_tables)}}));
   for (const auto* binding : new_mirrors) {
-    TALLYMESH_CHECK(load_mirror(*binding, at, count));
+    TALLYMESH_CHECK(load_mirror(*binding, snapshot_height, count));
     if (const auto first = state.table(binding->settings.local).first_load) {
-      TALLYMESH_CHECK(load_retired_rows(*binding, *first, at, count));
+      TALLYMESH_CHECK(load_retired_rows(*binding, *first, snapshot_height, count));
     }
   }
-  TALLYMESH_CHECK(advance_mirrors(kept_mirrors, at, reads_blocks_again, count));
+  TALLYMESH_CHECK(advance_mirrors(kept_mirrors, snapshot_height, reads_blocks_again, count));
   return take_back_side_effects();
 }
 
-result<void> applier_driver::load_mirror(const table_binding& binding, std::uint64_t at,
+result<void> applier_driver::load_mirror(const table_binding& binding,
+                                         std::uint64_t snapshot_height,
                                          const progress_report& count) {
   constexpr std::size_t rows_at_once = 5000;
   TALLYMESH_CHECK(local_.write_rows("delete_all_rows", {{"table", binding.table.sql_name}}));
@@ -146,14 +149,16 @@ result<void> applier_driver::load_mirror(const table_binding& binding, std::uint
         },
         rows_at_once);
   };
-  TALLYMESH_CHECK(read_snapshot(chain_.node, binding.settings.chain, at, write_page));
+  TALLYMESH_CHECK(
+      read_snapshot(chain_.node, binding.settings.chain, snapshot_height, write_page));
   return {};
 }
 
 /// R1.6: a snapshot lacks them. They come from the node and not from the old mirror, so that
 /// present rights and erasures apply.
 result<void> applier_driver::load_retired_rows(const table_binding& binding,
-                                               std::uint64_t since, std::uint64_t at,
+                                               std::uint64_t since,
+                                               std::uint64_t snapshot_height,
                                                const progress_report& count) {
   const auto& declared = *binding.declared;
   const auto write_page = [&](const std::vector<json::value>& page) -> result<void> {
@@ -165,27 +170,28 @@ result<void> applier_driver::load_retired_rows(const table_binding& binding,
     TALLYMESH_CHECK(local_.execute("keep_alive"));
     return count(rows.size()) ? result<void>() : load_stopped();
   };
-  return each_retired_row(chain_.node, declared, since, at, write_page);
+  return each_retired_row(chain_.node, declared, since, snapshot_height, write_page);
 }
 
 /// Readers see all mirrors at one height, so those that are not loaded again get the changes up
 /// to it. `reads_blocks_again`: the application's tables will read these blocks later. A large
 /// transaction is complete only with their rows, so its end is left to that second reading.
 result<void> applier_driver::advance_mirrors(const std::set<const table_binding*>& mirrors,
-                                             std::uint64_t at, bool reads_blocks_again,
+                                             std::uint64_t snapshot_height,
+                                             bool reads_blocks_again,
                                              const progress_report& count) {
   if (mirrors.empty()) return {};
   auto after = id_after(chain_.self, mirror_height_);
-  for (auto height = mirror_height_; height < at;) {
+  for (auto height = mirror_height_; height < snapshot_height;) {
     TALLYMESH_TRY(const auto run, feed_.read(tables(), after, 100ms));
     applying::batch_received batch;
     for (const auto& event : run.events) {
-      if (event.height() > at) break;
+      if (event.height() > snapshot_height) break;
       if (mirrors.contains(plan_.receiver_of(event.table))) add_mirrored(batch.changes, event);
       if (auto end = end_in(event); end && !reads_blocks_again)
         batch.changes.push_back(std::move(*end));
     }
-    height = std::min(run.end.height, at);
+    height = std::min(run.end.height, snapshot_height);
     TALLYMESH_CHECK(apply(std::move(batch), {.mirror_height = std::max(height, mirror_height_),
                                              .is_nested = true}));
     TALLYMESH_CHECK(local_.execute("keep_alive"));
