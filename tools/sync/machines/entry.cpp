@@ -477,6 +477,7 @@ void add_unchanged(const unit& entries, std::size_t place) {
 
 std::optional<unsendable> build_steps(const unit& entries,
                                       const std::map<row_key, chain_row>& on_chain) {
+  TALLYMESH_INVARIANT(!entries.empty());
   for (const auto* change : entries)
     if (auto refusal = unreadable_part(*change)) return refusal;
   if (!entries.front()->is_captured) return std::nullopt;
@@ -568,6 +569,7 @@ insert_way way_to_insert(const entry& change, const chain_row& row) {
 }
 
 step unconditional_store(const entry& change) {
+  TALLYMESH_INVARIANT(change.table != nullptr && change.after);
   const auto* before = change.before ? &*change.before : nullptr;
   return store_step(*change.table, written_values(*change.table, before, *change.after), {});
 }

@@ -206,6 +206,10 @@ inbox_status status_for(const violation& found) {
 
 std::vector<effect> applier::handle(event received) {
   std::visit([this](auto& content) { on(std::move(content)); }, received);
+  // The last effect ends the batch, or asks for the next event.
+  TALLYMESH_INVARIANT(!effects_.empty() && !std::holds_alternative<roll_back>(effects_.back()));
+  TALLYMESH_INVARIANT(std::holds_alternative<commit>(effects_.back())
+                      == (batch_.now == phase::idle));
   return std::exchange(effects_, {});
 }
 
@@ -409,6 +413,8 @@ void applier::fold(row_change later, std::optional<batch_order::transaction_id> 
     row.steps.push_back(later);
   }
   row.applied_steps = row.steps.size();
+  // `hold_dependents` finds a step by the index of its transaction.
+  TALLYMESH_INVARIANT(row.steps.empty() || row.steps.size() == row.transactions.size());
   if (is_first) {
     row.change = std::move(later);
     return follow_move(row, row.change);
@@ -650,6 +656,14 @@ void applier::plan_all() {
     is_settled = !hold_dependents();
     if (is_settled) brake_writes();
   } while (!is_settled || hold_dependents());
+  for (const auto& [key, row] : batch_.tasks) {
+    if (!row.write || row.change.kind == row_kind::mirrored) continue;
+    TALLYMESH_INVARIANT(row.change.kind == row_kind::local);
+    const auto found = batch_.local.at(key).state;
+    TALLYMESH_INVARIANT(found != local_row::presence::locked);
+    TALLYMESH_INVARIANT((row.write->action == row_write::kind::insert)
+                        == (found != local_row::presence::present));
+  }
   batch_.local.clear();
 }
 
@@ -1095,6 +1109,7 @@ void applier::finish() {
   std::map<std::size_t, std::pair<const row_key, task>*> ordered;
   for (auto& named : batch_.tasks)
     ordered[named.second.order] = &named;
+  TALLYMESH_INVARIANT(ordered.size() == batch_.tasks.size());
   for (const auto& [order, named] : ordered) {
     auto& [key, row] = *named;
     auto& change = row.change;
@@ -1104,6 +1119,7 @@ void applier::finish() {
     }
     TALLYMESH_INVARIANT(!row.write || !row.held || row.is_erased()
                         || row.write->action == row_write::kind::clear);
+    TALLYMESH_INVARIANT(row.applied_steps <= row.steps.size());
     done.has_erased = done.has_erased || row.is_erased();
     // R6.2: the erasure has not waited for an unsent change, which can store the row on the
     // chain again. The table would then lack it, so the row is fetched after that change.
@@ -1114,6 +1130,9 @@ void applier::finish() {
     for (const auto& stored : row.stored)
       done.resolved.push_back(stored.number);
   }
+  for (const auto& change : done.held)
+    TALLYMESH_INVARIANT(change.action != change_action::upsert && change.values.empty()
+                        && change.before.empty());
   batch_ = {};
   effects_.emplace_back(std::move(done));
 }

@@ -5,6 +5,7 @@
 namespace tallymesh::tally::sync::applying {
 
 batch_order::transaction_id batch_order::add(std::string name, bool is_stored) {
+  TALLYMESH_INVARIANT(!is_stored || transactions_.empty() || transactions_.back().is_stored);
   transactions_.push_back({std::move(name), is_stored});
   return transactions_.size() - 1;
 }
@@ -84,11 +85,13 @@ void batch_order::name_groups() {
 }
 
 std::string batch_order::group_of(transaction_id id) const {
+  TALLYMESH_INVARIANT(!has_new_holds_); // or the names would be outdated
   const auto named = names_.find(holds_.group_of(id));
   return named == names_.end() ? "" : named->second;
 }
 
 std::map<std::string, std::string> batch_order::merged_groups() const {
+  TALLYMESH_INVARIANT(!has_new_holds_);
   std::map<std::string, std::string> merged;
   for (transaction_id id = 0; id < transactions_.size(); ++id)
     if (const auto& member = transactions_[id];
