@@ -43,7 +43,9 @@ struct erased_row {
   std::string problem{};        ///< what a person must do, or why it is kept
 
   bool is_whole() const { return scope.fields.empty(); }
-  bool is_open() const { return stage < erasure_stage::erased; }
+  bool is_open() const {
+    return stage != erasure_stage::erased && stage != erasure_stage::kept;
+  }
   /// Those of its values in a local row that must go, without blank ones.
   value_map erased_values(const table_binding& binding, const value_map& row) const;
 };

@@ -118,7 +118,7 @@ struct row_change {
   bool gives_up_insert() const {
     return action == change_action::keep || action == change_action::withdraw;
   }
-  bool needs_values() const { return action >= change_action::refresh; }
+  bool needs_values() const { return action != change_action::upsert && !is_delete(); }
 };
 
 inline const std::string transaction_ends_table = "distribution.transaction_ends";

@@ -20,6 +20,11 @@ namespace {
 using contracts::field_kind;
 using database::cell_type;
 
+/// Whether the rule takes a text as it is, and does not parse it as a number or a time.
+bool reads_as_text(const configs::field_rule& rule) {
+  return rule.as == configs::reading_as::automatic || rule.as == configs::reading_as::text;
+}
+
 /// Reads a value of SQLite, where each value has a type of its own. Our JSON marks floats and
 /// bytes, and also texts in columns without a type.
 database::cell dynamic_cell(const field_binding& binding, const json::value& input) {
@@ -28,8 +33,7 @@ database::cell dynamic_cell(const field_binding& binding, const json::value& inp
   // A column without a type can have the text '5' or the float 5.0. Both would pass as the
   // integer 5, and the partner would get another value than ours. A suffix makes the field
   // refuse them.
-  if (binding.column.type.empty() && binding.rule.as <= configs::reading_as::text
-      && !binding.rule.values) {
+  if (binding.column.type.empty() && reads_as_text(binding.rule) && !binding.rule.values) {
     if (member(input, "text") && (kind == field_kind::int64 || binding.field->is_float()))
       return database::text_cell(text_at(input, "text") + " (text)");
     if (member(input, "float") && kind == field_kind::int64)
@@ -46,8 +50,8 @@ database::cell dynamic_cell(const field_binding& binding, const json::value& inp
     if (auto number = database::decimal_cell(text); number.type == cell_type::number)
       return number;
   // With a zone, `cell_for` writes the time on its clocks.
-  if (kind == field_kind::datetime && !binding.rule.zone.empty()
-      && binding.rule.as <= configs::reading_as::text && !binding.rule.values)
+  if (kind == field_kind::datetime && !binding.rule.zone.empty() && reads_as_text(binding.rule)
+      && !binding.rule.values)
     if (auto time = database::time_cell(cell_type::local_datetime, text);
         time.type == cell_type::local_datetime)
       return time;
@@ -57,12 +61,13 @@ database::cell dynamic_cell(const field_binding& binding, const json::value& inp
 /// Whether the field takes the database's own text, also for NaN, infinity and 0000-00-00.
 bool is_verbatim(const field_binding& binding) {
   const auto& [field, rule, column, former] = binding;
-  if (rule.as > configs::reading_as::text || rule.values) return false;
+  if (!reads_as_text(rule) || rule.values) return false;
   if (column.kind == column_kind::float4 || column.kind == column_kind::float8)
     return field->is_float();
   return field->kind == field_kind::text
-         && (column.kind == column_kind::number
-             || (column.kind >= column_kind::date && column.kind <= column_kind::datetime));
+         && (column.kind == column_kind::number || column.kind == column_kind::date
+             || column.kind == column_kind::local_datetime
+             || column.kind == column_kind::datetime);
 }
 
 /// MySQL and SQLite do not read every short text as the nearest float. So they get 20 digits of
@@ -164,9 +169,8 @@ result<value> read_field(const field_binding& binding, const database::cell& loc
                       "it has a text, expected 0 or 1; `values` in a mapping can translate it");
   const auto& rule = binding.rule;
   // Most values need no rule.
-  if (local.type == cell_type::text && !rule.column.empty()
-      && rule.as <= configs::reading_as::text && !rule.values && !rule.trim
-      && rule.blank != configs::blank_as::missing)
+  if (local.type == cell_type::text && !rule.column.empty() && reads_as_text(rule)
+      && !rule.values && !rule.trim && rule.blank != configs::blank_as::missing)
     return typed_value(*binding.field, local.text);
   text::text_row row;
   row.cells = {local.text};
@@ -291,7 +295,6 @@ database::cell cell_for(const field_binding& binding, const value_map& row) {
 }
 
 std::string irreversibility(const field_binding& binding) {
-  using configs::reading_as;
   const auto& rule = binding.rule;
   std::set<std::string> meanings;
   if (rule.values)
@@ -305,11 +308,12 @@ std::string irreversibility(const field_binding& binding) {
     return column.type.find(word) != column.type.npos;
   };
   const bool holds_text =
-      column.kind <= column_kind::padded_text
+      column.kind == column_kind::other || column.kind == column_kind::text
+      || column.kind == column_kind::padded_text
       || (column.kind == column_kind::dynamic
           && (is_declared("char") || is_declared("text") || rule.decimal_comma
               || rule.order != configs::day_order::ymd));
-  if (holds_text && rule.as > reading_as::text && !rule.values)
+  if (holds_text && !reads_as_text(rule) && !rule.values)
     return "`as` reads many notations of the same value";
   return {};
 }

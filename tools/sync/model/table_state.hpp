@@ -124,7 +124,8 @@ struct table_state {
 
   /// Whether its initial load into this table of the chain has begun.
   bool is_loaded_into(std::string_view target) const {
-    return sending > sending_phase::capturing && chain == target;
+    return sending != sending_phase::none && sending != sending_phase::capturing
+           && chain == target;
   }
   recorded_catalog catalog() const;
 

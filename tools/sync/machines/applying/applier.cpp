@@ -55,7 +55,7 @@ bool is_same_in_inbox(const row_change& left, const row_change& right) {
 /// confirmed attempt is marked, and later attempts keep it.
 violation cause_of_wait(const row_change& change, violation found) {
   const std::string failed = "the last retry has failed: ";
-  if (change.confirmed > consent::many) {
+  if (change.confirmed == consent::cascade) {
     found.problem.insert(0, failed);
   } else if (change.problem.starts_with(failed)) {
     found.problem = change.problem.substr(0, change.problem.find(erased_note));
@@ -103,8 +103,7 @@ bool is_cleared(const row_change& change, inbox_status status) {
 /// A request says only "fetch this row, and treat it so". It comes from a discard, a repair or
 /// a catch-up, or is a change that has lost its values in the inbox. Returns the action for a
 /// row that gets one while it has the action `earlier`. An upsert has its values already, and a
-/// delete needs none. Otherwise a new `keep` always counts, and so does the later one in this
-/// list: `refresh`, `catch_up`, `keep`, `repair`, `withdraw`.
+/// delete needs none. A `refresh` asks for the least, so any other request replaces it.
 change_action with_request(change_action earlier, change_action request) {
   using enum change_action;
   if (earlier == upsert) return upsert;
@@ -112,7 +111,9 @@ change_action with_request(change_action earlier, change_action request) {
   // row under this key, that was another one.
   if (request == keep || request == withdraw) return request;
   if (earlier == remove || earlier == erase || earlier == withdraw) return earlier;
-  return earlier == keep && request != repair ? keep : std::max(earlier, request);
+  if (earlier == repair || request == repair) return repair;
+  if (earlier == keep) return keep;
+  return earlier == catch_up || request == catch_up ? catch_up : refresh;
 }
 
 /// R6.9: whether an insert brings back the row whose delete has not been applied yet.
@@ -193,8 +194,9 @@ row_change merged(std::span<const row_change> steps) {
 
 /// Whether the change has the values that it leaves in its row, and concerns no other row.
 bool is_self_contained(const row_change& change) {
-  return change.action <= change_action::remove && change.number == 0 && !change.is_own
-         && change.new_key.empty() && !change.ends_rekey && change.anonymised.empty();
+  return (change.action == change_action::upsert || change.action == change_action::remove)
+         && change.number == 0 && !change.is_own && change.new_key.empty() && !change.ends_rekey
+         && change.anonymised.empty();
 }
 
 inbox_status status_for(const violation& found) {
@@ -598,7 +600,8 @@ void applier::lock() {
       continue;
     if (row.held && !is_cleared(row.change, *row.held)) continue;
     request.keys.insert(request.keys.end(), key);
-    if (row.change.is_delete() || row.fetched.state >= chain_row::presence::deleted
+    if (row.change.is_delete() || row.fetched.state == chain_row::presence::deleted
+        || row.fetched.state == chain_row::presence::erased
         || row.change.action == change_action::withdraw || row.change.was_erased
         || row.change.was_deleted || row.change.has_left || !row.change.origin.empty())
       request.deleted.insert(key);
@@ -869,7 +872,7 @@ void applier::plan_missing(task& row, const local_row& local) {
   const bool repairs = row.change.action == change_action::repair;
   const bool withdraws = row.change.action == change_action::withdraw;
   if (withdraws) {
-    row.change.confirmed = std::max(row.change.confirmed, consent::many);
+    if (row.change.confirmed == consent::none) row.change.confirmed = consent::many;
     row.change.origin = {}; // R4.1: the row that has left for this key needs a copy
   }
   if (row.change.was_erased
@@ -984,8 +987,8 @@ void applier::hold(task& row, inbox_status status, std::string problem) {
     status = inbox_status::waiting;
   row.held = status;
   // A person has agreed to lose the rows that depended on it then, not those that come later.
-  if (status == inbox_status::referenced)
-    row.change.confirmed = std::min(row.change.confirmed, consent::many);
+  if (status == inbox_status::referenced && row.change.confirmed == consent::cascade)
+    row.change.confirmed = consent::many;
   row.change.problem = std::move(problem);
   row.change.is_emptied = row.change.is_beyond_retry = false;
   row.write.reset();
@@ -1056,7 +1059,8 @@ void applier::store_held(task& row, commit& done) {
     change.action = change_action::refresh;
     change.was_erased = keeps_erased_row;
     change.was_deleted = false;
-  } else if (change.action <= change_action::refresh && !change.is_delete()) {
+  } else if (change.action == change_action::upsert
+             || change.action == change_action::refresh) {
     change.action = row.catches_up ? change_action::catch_up : change_action::refresh;
   }
   if (!is_missing(change)) change.identities.clear();

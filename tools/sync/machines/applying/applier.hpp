@@ -102,7 +102,9 @@ struct violation {
   kind cause = kind::rejected;
   std::string problem;
 
-  bool is_referenced() const { return cause >= kind::referenced; }
+  bool is_referenced() const {
+    return cause == kind::referenced || cause == kind::beyond_retry;
+  }
 };
 
 // --- Events

@@ -710,9 +710,11 @@ result<void> applier_driver::add_unsent_entries(std::map<row_key, applying::loca
         if (!stored.change.is_captured) continue;
         const auto sent = in_flight_.find(stored.change.operation);
         const bool may_be_executed = sent != in_flight_.end() && sent->second <= batch_.height;
+        const bool is_pending =
+            stored.status == entry_status::pending || stored.status == entry_status::loading;
         if (stored.status == entry_status::discarded || stored.change.is_in_doubt
             || stored.change.is_reversal || stored.reason == "outcome_unknown"
-            || (may_be_executed && sent->second == 0 && stored.status <= entry_status::loading))
+            || (may_be_executed && sent->second == 0 && is_pending))
           is_known = false;
         else if (!may_be_executed || sent->second == 0)
           row.unsent_entries.push_back(std::move(stored.change));

@@ -65,8 +65,9 @@ public:
     std::set<const table_binding*> deleting;
     for (const auto& write : writes) {
       TALLYMESH_CHECK(add_goal(write));
-      if (write.action > row_write::kind::update || !write.origin.empty())
-        deleting.insert(goals_.back().binding);
+      const bool only_stores =
+          write.action == row_write::kind::insert || write.action == row_write::kind::update;
+      if (!only_stores || !write.origin.empty()) deleting.insert(goals_.back().binding);
     }
     TALLYMESH_CHECK(replica_.read_catalog(deleting));
     for (const auto stage :
