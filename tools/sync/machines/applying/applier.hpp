@@ -102,6 +102,7 @@ struct violation {
   kind cause = kind::rejected;
   std::string problem;
 
+  bool is_locked() const { return cause == kind::locked; }
   bool is_referenced() const {
     return cause == kind::referenced || cause == kind::beyond_retry;
   }

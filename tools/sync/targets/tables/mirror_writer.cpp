@@ -26,9 +26,9 @@ result<void> delete_mirrored(local_database& local, const table_binding& binding
 }
 
 result<void> note_rejected(rejected_rows& rejected, const table_binding& binding,
-                           const mirrored_row& row, const std::string& problem) {
+                           const mirrored_row& row, const applying::violation& failure) {
   TALLYMESH_TRY(const auto key, row_key_of(*binding.declared, row.values));
-  rejected[key] = violation_for(problem);
+  rejected[key] = failure;
   return {};
 }
 
@@ -52,10 +52,10 @@ result<void> store_mirrored(replica& transaction, const table_binding& binding,
                                                    binding.declared->key.size(), cells)));
     return local.execute("leave_application");
   };
-  TALLYMESH_TRY(const auto problem, transaction.attempt(store));
-  if (!problem) return {};
+  TALLYMESH_TRY(const auto failure, transaction.attempt(store));
+  if (!failure) return {};
   TALLYMESH_TRY(const bool is_locked,
-                problem == locked_problem ? transaction.is_locked(binding) : false);
+                failure->is_locked() ? transaction.is_locked(binding) : false);
   if (const auto half = rows.size() / 2; half > 0 && !is_locked) {
     TALLYMESH_CHECK(store_mirrored(transaction, binding, rows.first(half), cells.first(half),
                                    false, rejected));
@@ -63,7 +63,7 @@ result<void> store_mirrored(replica& transaction, const table_binding& binding,
                           rejected);
   }
   for (const auto* row : rows) {
-    TALLYMESH_CHECK(note_rejected(rejected, binding, *row, *problem));
+    TALLYMESH_CHECK(note_rejected(rejected, binding, *row, *failure));
   }
   return {};
 }
@@ -75,12 +75,12 @@ result<void> remove_mirrored(replica& transaction, const table_binding& binding,
                              rejected_rows& rejected) {
   if (rows.empty()) return {};
   auto& local = transaction.local;
-  TALLYMESH_TRY(const auto problem,
+  TALLYMESH_TRY(const auto failure,
                 transaction.attempt([&] { return delete_mirrored(local, binding, rows); }));
-  if (!problem) return {};
-  if (problem == locked_problem) {
+  if (!failure) return {};
+  if (failure->is_locked()) {
     for (const auto* row : rows) {
-      TALLYMESH_CHECK(note_rejected(rejected, binding, *row, *problem));
+      TALLYMESH_CHECK(note_rejected(rejected, binding, *row, *failure));
     }
     return {};
   }
@@ -91,7 +91,7 @@ result<void> remove_mirrored(replica& transaction, const table_binding& binding,
   TALLYMESH_TRY(const bool fits,
                 local.can_evaluate(binding.table.sql_name,
                                    binding.key_condition(local.sql(), rows.front()->values)));
-  return fits ? make_error(errc::refused, *problem) : result<void>();
+  return fits ? make_error(errc::refused, failure->problem) : result<void>();
 }
 
 /// The rows have different keys.
@@ -107,7 +107,8 @@ result<rejected_rows> write_mirror(replica& transaction, const table_binding& bi
       continue;
     }
     if (const auto cause = binding.decryption_problem(row.values); !cause.empty()) {
-      TALLYMESH_CHECK(note_rejected(rejected, binding, row, cause));
+      TALLYMESH_CHECK(
+          note_rejected(rejected, binding, row, {applying::violation::kind::rejected, cause}));
       continue;
     }
     stored.push_back(&row);

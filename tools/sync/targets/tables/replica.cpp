@@ -165,7 +165,9 @@ result<void> replica::with_limited_waits(const std::function<result<void>()>& wo
 /// A lock timeout normally fails the whole transaction. Within `with_limited_waits`, it becomes
 /// the refusal of this one attempt, so that only the row that has met the lock waits. After the
 /// first timeout, no statement waits for a lock for 30 seconds.
-result<std::optional<std::string>> replica::attempt(const std::function<result<void>()>& work) {
+result<std::optional<applying::violation>>
+replica::attempt(const std::function<result<void>()>& work) {
+  using applying::violation;
   constexpr std::chrono::seconds pause(30);
   const auto began = clock::now();
   std::optional<error> lock;
@@ -177,12 +179,17 @@ result<std::optional<std::string>> replica::attempt(const std::function<result<v
     return make_error(errc::refused, locked_problem);
   });
   if (lock && !reason) return *lock; // in MySQL, a deadlock ends the whole transaction
-  if (!lock || on_lock_ != lock_policy::wait) return reason;
+  if (!reason) return reason.error();
+  std::optional<violation> failure;
+  if (*reason)
+    failure = violation{lock ? violation::kind::locked : violation::kind::rejected,
+                        std::move(**reason)};
+  if (!lock || on_lock_ != lock_policy::wait) return failure;
   lost_time_ += clock::now() - began;
   next_wait_ = clock::now() + pause;
   on_lock_ = lock_policy::refuse;
   TALLYMESH_CHECK(local.execute("refuse_locks"));
-  return reason;
+  return failure;
 }
 
 result<bool> replica::is_locked(const table_binding& binding) {
@@ -193,13 +200,13 @@ result<bool> replica::is_locked(const table_binding& binding) {
     return true;
   const auto lock = local.sql().fill("lock_for_writing", {{"table", table.sql_name}});
   if (lock.empty()) return false;
-  TALLYMESH_TRY(const auto reason, local.attempt([&]() -> result<void> {
+  bool has_met_lock = false;
+  TALLYMESH_CHECK(local.attempt([&]() -> result<void> {
     const auto done = local.run_all({lock});
-    return done || done.error().code != errc::overloaded
-               ? done
-               : make_error(errc::refused, locked_problem);
+    has_met_lock = !done && done.error().code == errc::overloaded;
+    return has_met_lock ? make_error(errc::refused, locked_problem) : done;
   }));
-  return reason == locked_problem;
+  return has_met_lock;
 }
 
 result<void> replica::begin_page() {
@@ -568,11 +575,11 @@ result<std::vector<entry>> replica::take_captured() {
   return captured;
 }
 
-result<std::vector<std::string>>
+result<std::vector<applying::violation>>
 in_passes(replica& transaction, std::vector<std::size_t>& items,
           const std::function<result<void>(std::size_t)>& write) {
   constexpr int max_passes = 12;
-  std::vector<std::string> reasons;
+  std::vector<applying::violation> reasons;
   for (int pass = 1; !items.empty(); ++pass) {
     const auto tried = std::exchange(items, {});
     reasons.clear();

@@ -50,12 +50,6 @@ std::string exact_json(const exact_row& row);
 result<exact_row> exact_row_in(std::string_view json);
 
 inline const std::string locked_problem = "it needs a row that the application has locked";
-/// For the reason why an `attempt` has failed.
-inline applying::violation violation_for(std::string reason) {
-  using enum applying::violation::kind;
-  const auto cause = reason.ends_with(locked_problem) ? locked : rejected;
-  return {cause, std::move(reason)};
-}
 
 class replica {
 public:
@@ -75,11 +69,10 @@ public:
   result<void> end_page(bool is_kept);
   /// A write can need more than its own row: a parent, a child, or a unique value. Most such
   /// locks end soon, so it waits for them. But a wait that runs out has delayed all other rows,
-  /// so for a while none follows. Within `work`, a lock fails only its `attempt`, with
-  /// `locked_problem`.
+  /// so for a while none follows. Within `work`, a lock fails only its `attempt`.
   result<void> with_limited_waits(const std::function<result<void>()>& work);
-  /// See local_database::attempt.
-  result<std::optional<std::string>> attempt(const std::function<result<void>()>& work);
+  /// Like local_database::attempt. The cause of a failure is `locked` or `rejected`.
+  result<std::optional<applying::violation>> attempt(const std::function<result<void>()>& work);
   /// Whether another session keeps us from writing any of its rows, as for ALTER TABLE.
   result<bool> is_locked(const table_binding& binding);
   bool may_wait() const { return clock::now() >= next_wait_; }
@@ -196,7 +189,7 @@ private:
 /// Tries each item, and those that fail again as long as others succeed, because a constraint
 /// can need a row that comes later. Leaves those that still fail in `items`, and returns the
 /// reasons.
-result<std::vector<std::string>>
+result<std::vector<applying::violation>>
 in_passes(replica& transaction, std::vector<std::size_t>& items,
           const std::function<result<void>(std::size_t)>& write);
 

@@ -204,7 +204,7 @@ private:
     });
   }
   void blame(const goal& row, std::string problem) {
-    blame(row, violation_for(std::move(problem)));
+    blame(row, violation{violation::kind::rejected, std::move(problem)});
   }
   /// Only a delete can be referenced.
   void blame(const goal& row, violation found) {
@@ -342,7 +342,7 @@ private:
     for (std::size_t i = 0; failure && i < goals_.size(); ++i) {
       TALLYMESH_TRY(auto reason, attempt_on(i, i + 1));
       if (!reason) continue;
-      auto found = violation_for(std::move(*reason));
+      auto found = std::move(*reason);
       if (found.cause == violation::kind::rejected) found.cause = violation::kind::referenced;
       blame(goals_[i], std::move(found));
     }
@@ -641,11 +641,11 @@ private:
     // If some rows have met a lock, the others may have failed only because of that. So they
     // are not blamed, and the next attempt shows whether they pass.
     for (std::size_t i = 0; i < left.size(); ++i)
-      if (reasons[i] == locked_problem) blame(goals_[left[i]], reasons[i]);
-    if (std::ranges::count(reasons, locked_problem) > 0) return {};
+      if (reasons[i].is_locked()) blame(goals_[left[i]], reasons[i]);
+    if (std::ranges::any_of(reasons, &violation::is_locked)) return {};
     for (std::size_t i = 0; i < left.size(); ++i) {
       TALLYMESH_TRY(const auto dependents, dependents_of(goals_[left[i]], false));
-      blame(goals_[left[i]], dependents.value_or(violation_for(reasons[i])));
+      blame(goals_[left[i]], dependents.value_or(reasons[i]));
     }
     return {};
   }
@@ -866,7 +866,8 @@ private:
     row.is_taken_out = true;
     row.exists = false;
     TALLYMESH_TRY(auto reason, replica_.attempt([&] { return write(old); }));
-    if (reason) blame(row, "another row takes its key, but " + *reason);
+    if (reason)
+      blame(row, violation{reason->cause, "another row takes its key, but " + reason->problem});
     return {};
   }
 
@@ -874,7 +875,8 @@ private:
     TALLYMESH_TRY(auto reason, replica_.attempt([&] {
       return replica_.set_defaults(table_of(row), local_columns(row), condition_of(row));
     }));
-    if (reason) blame(row, "another row takes its key, but " + *reason);
+    if (reason)
+      blame(row, violation{reason->cause, "another row takes its key, but " + reason->problem});
     return {};
   }
 
@@ -1012,7 +1014,7 @@ private:
       TALLYMESH_TRY(const auto reason, replica_.attempt([&] {
         return replica_.remove_alone(table_of(row), condition_of(row));
       }));
-      if (reason == locked_problem) blame(row, *reason); // it can go later
+      if (reason && reason->is_locked()) blame(row, *reason); // it can go later
       row.is_taken_out = !reason;
       row.exists = !row.is_taken_out;
       return {};
@@ -1188,7 +1190,8 @@ private:
         if (std::exchange(goals_[i].is_checked, true)) continue;
         TALLYMESH_TRY(auto problem, deviation(goals_[i]));
         if (problem.empty()) continue;
-        std::optional<std::string> reason = std::move(problem);
+        std::optional<violation> reason =
+            violation{violation::kind::rejected, std::move(problem)};
         if (fires_triggers_ && correction < max_corrections) {
           TALLYMESH_TRY(reason, replica_.attempt([&] { return write(goals_[i]); }));
           goals_[i].is_checked = false;
@@ -1268,7 +1271,7 @@ private:
                   replica_.attempt([&] { return local_.execute("check_constraints"); }));
     for (const auto& row : goals_)
       if (reason && (row.binding->fires_triggers || !fires_triggers_)) blame(row, *reason);
-    if (reason && violations_.empty()) return rejected(*reason);
+    if (reason && violations_.empty()) return rejected(reason->problem);
     return fires_triggers_ && violations_.empty() ? correct_all() : result<void>();
   }
 

@@ -25,7 +25,7 @@ public:
                   }));
     restored_copies out{copies.size() - left.size()};
     for (std::size_t i = 0; i < left.size(); ++i)
-      out.skipped[copies[left[i]].number] = reasons[i];
+      out.skipped[copies[left[i]].number] = reasons[i].problem;
     for (const auto& stored : copies)
       if (!out.skipped.contains(stored.number)) {
         TALLYMESH_CHECK(check_constraints(stored));
