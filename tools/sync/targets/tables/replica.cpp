@@ -164,7 +164,7 @@ result<void> replica::with_limited_waits(const std::function<result<void>()>& wo
 
 /// A lock timeout normally fails the whole transaction. Within `with_limited_waits`, it becomes
 /// the refusal of this one attempt, so that only the row that has met the lock waits. After the
-/// first timeout, no statement waits for a lock for 30 seconds.
+/// first timeout, these attempts wait for no lock for 30 seconds.
 result<std::optional<applying::violation>>
 replica::attempt(const std::function<result<void>()>& work) {
   using applying::violation;
