@@ -53,7 +53,8 @@ result<void> check_audience(const backend& node, const access_rule& access,
   return {};
 }
 
-/// S36.2. Also errors get it, because a row that is not found may exist by now.
+/// S36.2: adds the header Tallymesh-Stale if the tables may be out of date. Errors get it, too,
+/// because a row that is not found may exist by now.
 answer_function marked_if_stale(const call& handled, answer_function answer) {
   const auto age = handled.api.node.stale_for();
   if (!age || handled.find("consistency") == "latest") return answer;
@@ -224,8 +225,9 @@ result<void> dispatcher::check_sender(const principal& sender, const route* foun
   return sender.require(*found->access.needs, found->access.is_for_auditors() ? "audit" : "");
 }
 
-/// Most of these requests write a file of the node, and a replaced secret costs it an
-/// operation.
+/// Limits how often a hosted party changes tokens, logins and webhooks: 300 times at once, and
+/// then once a minute. Most of these requests write a file of the node, and a replaced secret
+/// costs it an operation.
 result<void> dispatcher::count_administration(const principal& sender, const route* found) {
   using namespace std::chrono;
   constexpr std::int64_t burst = 300, cost_s = 60;
@@ -249,6 +251,9 @@ screened dispatcher::refuse_unknown(const route_match& match, const request& hea
   return verdict;
 }
 
+/// Returns the function that the connection calls when the body is there, or for each of its
+/// parts. The task holds the reserved slot, so that this is free again only when the work is
+/// done.
 screened dispatcher::accept(const route& found, call accepted) {
   const bool is_open = found.access.open_to == audience::anyone;
   const auto account = is_open ? std::string() : accepted.caller.share_name();

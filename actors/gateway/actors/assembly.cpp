@@ -62,7 +62,8 @@ assembly::assembly(gateway_settings chosen, backend node)
                        2 * settings.front.connections + max_webhooks + max_hosted_webhooks);
 }
 
-/// The tasks refer to the other members.
+/// Waiting tasks refer to `api` and `dispatcher`, which are destroyed before `pools`. So we
+/// drop the tasks first.
 assembly::~assembly() {
   for (auto& each : pools)
     each.queue.close();

@@ -1,6 +1,10 @@
 // Puts the gateway together: the typed interface, the dispatcher, and the actors that run them.
 // It holds what must survive the restart of an actor, and each actor keeps it alive. Any
 // thread.
+//
+// These actors hold no handles of each other, because a restart would make it useless. Each
+// sends to an `actor_slot`, which the new actor takes over. A message for an empty slot is
+// dropped, and the callback in it then answers the client with an error.
 #pragma once
 
 #include "actors/gateway/dispatcher.hpp"
@@ -34,7 +38,7 @@ struct gateway_settings {
   std::function<void()> save_state{};
 };
 
-/// The present actor of a role; null while there is none. Each actor enters itself.
+/// The present actor of a role, such as `submissions`; null while there is none.
 class actor_slot {
 public:
   void set(caf::actor_addr address);

@@ -32,7 +32,8 @@ struct audit_state {
     const auto& node = parts->api.node;
     const auto now_ms = wall_clock_ms();
     const bool is_new_minute = std::exchange(minute, now_ms / 60'000) != now_ms / 60'000;
-    // Also by the time of the mesh, so that a wrong clock removes nothing.
+    // A file must be old both by our clock and by the time of the last block. Otherwise a clock
+    // that is set far ahead would remove the whole log.
     if (is_new_minute)
       node.audit->remove_expired(std::min(now_ms, node.status().last_block_ms));
     store(is_new_minute || !node.audit->problem().empty());

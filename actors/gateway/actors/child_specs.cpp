@@ -1,3 +1,6 @@
+// Builds the `backend` and the settings of the gateway from the context of a node. Most of this
+// file decides whether a token is valid, for which the tokens file is not enough: the chain
+// knows which tokens were replaced, and which parties have moved to another host.
 #include "actors/gateway/actors/child_specs.hpp"
 
 #include "actors/gateway/actors/assembly.hpp"
@@ -19,7 +22,8 @@ void refresh_or_log(live_tokens& tokens) {
     spdlog::error("gateway: {}; the tokens read before stay valid", read.error().context);
 }
 
-/// A restored tokens file can have tokens that were replaced after the backup.
+/// Whether the chain says that this token was replaced. The tokens file can still list it, if
+/// it was restored from a backup that is older than the replacement.
 bool is_void(const node::context& context, const configs::token_hash& hash) {
   return node::value_or_end(context.is_token_void(configs::void_digest(hash)), "ledger");
 }
@@ -30,15 +34,20 @@ std::string name_in_file(const node::context& context, const std::string& accoun
                                                   : account;
 }
 
-/// The node's operator cannot renew the tokens of such an account.
+/// The node's operator cannot renew the tokens of such an account, so warnings about their age
+/// and expiry leave them out.
 bool is_of_hosted_party(const node::context& context, const std::string& account) {
   const auto mesh = context.mesh();
   const auto party = mesh->index_of(party_of(account));
   return party && mesh->parties[*party].host == context.self();
 }
 
-/// A party that returns must not find its former tokens valid again, even if this node has
-/// missed its absence. So the file notes the last move of each party that may have tokens.
+/// Deletes the tokens of the parties that have moved to another host since they got them.
+///
+/// A party can move away and return while this node is down. Its host is then the same as
+/// before, but its former tokens must not be valid again. So the tokens file notes the height
+/// of the last move of each party that may have tokens here, and we compare it with the height
+/// on the chain.
 result<void> forget_moved_tokens(const node::context_ptr& context, const tokens_ptr& tokens) {
   refresh_or_log(*tokens);
   const auto listed = tokens->current();
@@ -100,11 +109,13 @@ std::optional<principal> authenticate(const node::context_ptr& context,
   const auto& here = context->config.node;
   auto owner = principal_named(*context->mesh(), here, qualified(*name, here));
   owner.token_hash = shown;
-  // With two spellings, a new token for one would not end that of the other.
+  // The file could name one account both as "anna" and as "anna@hq". A new token for one
+  // spelling would not end the token of the other, so only the short one is valid.
   if (name->ends_with("@" + here))
     owner.barred = "the tokens file must name " + *name + " without its node";
-  // The token is about to be deleted. It is unknown rather than barred, or else `tally sync`
-  // would think that its account has lost its rights, and empty its mirrors.
+  // The party has moved, and forget_moved_tokens is about to delete this token. We report it as
+  // unknown rather than barred. Otherwise `tally sync` would think that its account has lost
+  // its rights, and empty its mirrors.
   if (owner.moved_height > listed->moved_height_of(owner.party)) return std::nullopt;
   if (owner.barred.empty()) tokens->history.note_use(shown, wall_clock_ms());
   return owner;
@@ -289,7 +300,8 @@ gateway_settings settings_of(const node::context_ptr& context, const tokens_ptr&
 
 std::vector<node::child_spec> child_specs(node::context_ptr context,
                                           const std::filesystem::path& job_program) {
-  // The context comes to own the tokens, through `expiries`.
+  // The context will own `tokens` through `expiries`, so a strong pointer here would be a
+  // cycle.
   const auto tell_maintenance = [weak = std::weak_ptr<node::context>(context)] {
     if (const auto owner = weak.lock())
       if (const auto maintenance = owner->children.find("maintenance"))

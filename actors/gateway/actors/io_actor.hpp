@@ -1,6 +1,12 @@
 // A detached actor that runs an Asio event loop while its mailbox is empty. Message handlers
 // and Asio's handlers run on its one thread, so they share its state without locks. A pause
 // stops both, and an exception in either ends the actor.
+//
+// The thread must wait for sockets and for messages at once, but CAF and Asio each have their
+// own way to wait. So it waits only in Asio: when CAF has emptied the mailbox, `resume` runs
+// the event loop instead of returning. `enqueue` posts an empty handler after each message,
+// which ends that wait. Without it, an actor with silent sockets would not even see the message
+// that tells it to stop.
 #pragma once
 
 #include "actors/runtime/wiring.hpp"
@@ -29,7 +35,8 @@ public:
     if (const auto loop = shared_io_.lock()) boost::asio::post(*loop, [] {});
   }
 
-  /// Handles and timers can keep this object for long, but not what waits in its loop.
+  /// Handles and timers can keep this object alive long after the actor has ended. The handlers
+  /// that wait in its loop must not live that long, so we release the loop here.
   bool cleanup(caf::error&& reason, caf::execution_unit* unit) override {
     keep_waiting_.reset();
     io_.reset(); // the state is already destroyed

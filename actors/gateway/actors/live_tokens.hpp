@@ -1,5 +1,8 @@
 // The access tokens of a running node. A change of the file counts from the next request on, so
 // nobody has to restart the node or to send it a signal. Any thread.
+//
+// Users call `refresh` before each use. It costs one stat() unless the file has changed. A list
+// is never modified, only replaced, so a request can go on with the one that it has got.
 #pragma once
 
 #include "actors/gateway/login/token_history.hpp"

@@ -1,4 +1,12 @@
 // The actor `gateway`: owns the sockets, and passes requests to the dispatcher.
+//
+// It begins to listen with the first `wired_atom`, when the actors that serve requests exist.
+// It is the first of the gateway's actors to stop, and does so in steps, so that a client whose
+// operation is about to become final gets its receipt and not a closed socket:
+// 1. At the exit message, it refuses new connections and requests, and has `subscriptions` end
+//    all streams and polls.
+// 2. After `drain_timeout`, `submissions` answers the clients that still wait.
+// 3. After `last_writes` more, or as soon as no connection is left, it quits.
 #include "actors/gateway/actors/io_actor.hpp"
 #include "actors/gateway/actors/messages.hpp"
 #include "actors/runtime/log.hpp"
@@ -7,13 +15,15 @@ namespace tallymesh::gateway {
 
 namespace {
 
-/// The supervisor notices a handler of Asio that hangs only if a message waits.
+/// The supervisor takes an actor for hung only if it has messages and finishes none. A handler
+/// of Asio that hangs is no message, so the actor sends itself one at intervals.
 using probe_atom = caf::atom_constant<caf::atom("probe")>;
 using close_atom = caf::atom_constant<caf::atom("close")>;
 
 /// For writing the last responses.
 constexpr std::chrono::milliseconds last_writes{500};
-/// Longer intervals count probes, because a timer keeps the thread of an actor that has ended.
+/// Hourly and daily work counts probes and has no timer of its own, because a pending timer
+/// keeps the thread of an actor that has ended.
 constexpr std::chrono::seconds probe_interval{30};
 constexpr auto probes_an_hour = std::chrono::hours(1) / probe_interval;
 

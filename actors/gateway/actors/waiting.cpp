@@ -1,4 +1,8 @@
 // The actors `submissions` and `subscriptions`, at which clients wait for blocks.
+//
+// Their logic is in api/submissions.hpp and api/subscriptions.hpp. This file connects it with
+// the mempool, consensus, stored blocks and the clock, and groups the operations of many
+// clients into few messages.
 #include "actors/gateway/actors/messages.hpp"
 #include "actors/runtime/log.hpp"
 #include "storage/ledger/ledger.hpp"
@@ -69,8 +73,13 @@ void send_outgoing(submissions_actor* self) {
   self->send(self->state.mempool, std::move(sent));
 }
 
-/// Waits for the clients that are already in the mailbox. The mempool answers a message when it
-/// has stored all of it, so an account never shares one with another.
+/// Adds the operations to the group that goes to the mempool next. The first client of a group
+/// queues a `flush_atom` behind the messages in the mailbox. So the clients that are already
+/// there join the group, and nobody waits for a timer.
+///
+/// The mempool answers a message only when it has stored all of it. If two accounts shared a
+/// message, one whose operations have to wait would delay the other. So a group has one
+/// account.
 void forward_to_mempool(submissions_actor* self, const waiting_client_ptr& client,
                         std::vector<operation> operations) {
   constexpr std::size_t max_group_operations = 256;
@@ -93,7 +102,8 @@ void forward_to_mempool(submissions_actor* self, const waiting_client_ptr& clien
   group.clients.push_back(client);
 }
 
-/// Blocks that a node executes to catch up are not the present load of the mesh.
+/// Records the last step of the load history. While the node is not ready, the step gets no
+/// throughput: blocks that it executes to catch up are not the present load of the mesh.
 void sample_load(submissions_actor* self) {
   auto& api = self->state.parts->api;
   const auto status = api.node.status();
@@ -167,7 +177,8 @@ struct subscriptions_state {
   std::optional<subscriptions> waiting;
   contracts::contract_set_ptr rules; ///< after the last block
 
-  /// Parties move only when the rules change.
+  /// Has a worker delete the credentials of parties that have moved. A move always changes the
+  /// rules, so other blocks cost only a comparison of pointers.
   void follow_moves() {
     auto& api = parts->api;
     if (const auto now = api.node.rules(); std::exchange(rules, now) == now) return;

@@ -13,7 +13,9 @@ struct worker_state {
   work_queue* queue = nullptr;
   unsigned number = 0;
 
-  /// Another worker takes its place, and it looks for work when it is resumed.
+  /// A paused worker must not count as idle, or the queue would wake it for a task that another
+  /// worker could run. The message waits in its mailbox, so that it asks for work when it is
+  /// resumed.
   void on_pause(caf::event_based_actor* self) const {
     queue->remove_worker(number);
     self->send(self, work_atom::value);

@@ -8,9 +8,11 @@ namespace tallymesh::gateway {
 
 namespace {
 
-/// A reader that runs publishes its key within a few blocks.
+/// How long a request waits for a reader that has not published its key. A reader that runs
+/// does so within a few blocks.
 constexpr std::chrono::seconds reader_patience{3};
-/// A key is refused if its readers change before it is shared.
+/// The chain refuses a new key if its readers change before it is shared, and we then create
+/// another one. This limits the attempts.
 constexpr int max_sharing_rounds = 5;
 constexpr std::size_t max_repeated_batch_bytes = std::size_t{256} << 20;
 
@@ -50,6 +52,16 @@ void node_api::encrypt(const requester& author,
   continue_encrypting(job, done);
 }
 
+/// One attempt to encrypt the operations of the job. A worker must not block, so if the attempt
+/// has to wait, we discard it and start a new one afterwards. There are three reasons to wait:
+/// - A reader has not published its key. We try again after each block, until
+///   `readers_deadline`, and then leave this reader out.
+/// - A value of `expect` differs from the stored one. The executor compares ciphertexts, so the
+///   operation would fail even if only this node is behind. We wait once for the latest tables.
+/// - A data key is new. It must be on the chain before any value that uses it, or a crash of
+///   this node would leave values that nobody can decrypt.
+///
+/// Only the attempt that succeeds changes the operations.
 void node_api::continue_encrypting(const std::shared_ptr<encryption_job>& job,
                                    const callback<encrypted_operations>& done) {
   const auto resume = [=, this](const auto&) {
@@ -84,12 +96,15 @@ void node_api::continue_encrypting(const std::shared_ptr<encryption_job>& job,
   for (std::size_t i = 0; job->is_for_signing && i < operations.size(); ++i)
     values.push_back(operations[i].content ? std::move(prepared[&*operations[i].content])
                                            : std::vector<prepared_value>());
-  // For the ciphertexts of signed operations, which clear_request_digest has opened.
+  // clear_request_digest has decrypted the values of signed operations, which the audit log
+  // must have before we go on.
   if (const auto logged = job->author.trail->commit(); !logged) return done(logged.error());
   done(std::move(job->output));
 }
 
-/// Requests that need the same key submit the same operation, so it is executed once.
+/// Submits the operations that give new keys to their readers, as the node's own account, and
+/// waits for their receipts. Requests that need the same key submit the same operation, so it
+/// is executed once.
 void node_api::share_keys(const requester& author, std::vector<operation> sharings,
                           time_point deadline, const callback<void>& done) {
   encrypted_operations encrypted_sharings;
@@ -116,10 +131,16 @@ void node_api::share_keys(const requester& author, std::vector<operation> sharin
                    }));
 }
 
+/// An id has a receipt, but of another attempt. Either the client has sent the same operation
+/// again and must get that receipt, or it has used the id for another operation and must be
+/// refused. The receipt cannot tell: its digest covers a salt and ciphertexts, which differ in
+/// each attempt. So we read the first operation from its batch, and compare the two without the
+/// salt and with clear values.
 void node_api::check_repeated(const requester& author, submission_result& result) const {
   const auto context = query_as(author);
   executed_operations executed(node, max_repeated_batch_bytes);
-  // The oldest first: if there are too many, a client that keeps their order still advances.
+  // We read only a limited amount of batches, and refuse the rest for now. The oldest go first,
+  // so that a client that sends its operations in order advances with each attempt.
   std::ranges::sort(result.repeated, {}, [&](const auto& each) {
     return result.operations[each.first].receipt->seq;
   });
@@ -134,7 +155,8 @@ void node_api::check_repeated(const requester& author, submission_result& result
       status = {status.id, operation_state::refused, unreadable_receipt(searched.error())};
       continue;
     }
-    // A refusal could confirm a guess of the erased arguments.
+    // The arguments were erased, and any repetition gets the receipt. To refuse only those that
+    // differ could confirm a guess of the erased values.
     if (found && found->erased) continue;
     bool is_unknown = !found;
     if (found

@@ -40,7 +40,7 @@ struct job_ticket {
 
 struct job_request {
   enum class step : std::uint8_t {
-    open,  ///< takes a place
+    open,  ///< creates the job, unless there are too many
     write, ///< appends `bytes` to the input: one line of JSON, then the file
     read,  ///< ends the input, and waits for the next output
   };

@@ -12,7 +12,8 @@ namespace tallymesh::gateway {
 
 namespace {
 
-/// S25: a node that leaves could lose what it accepts. It can still vote on nodes.
+/// Whether this node may accept operations. S25: a node that leaves could lose what it accepts,
+/// so it takes only those that vote on nodes.
 result<void> check_role(const backend& node,
                         const std::vector<contracts::checked_operation>& operations) {
   using contracts::node_role;
@@ -40,7 +41,8 @@ bool is_open_to_auditors(std::string_view contract, std::string_view action) {
          || (contract == "erasure" && (action == "start_copy" || action == "confirm"));
 }
 
-/// An administrator could take the role off anyway.
+/// Replaces the operations that an auditor may not send by errors. An auditor who is also an
+/// administrator is exempt, because it could remove the role anyway.
 void refuse_for_auditor(const principal& author,
                         std::vector<contracts::checked_operation>& operations) {
   if (author.is_admin || !author.roles.contains(contracts::audit::auditor_role)) return;
@@ -180,7 +182,10 @@ void node_api::find_operation(const requester& reader, const account_id& author,
             });
 }
 
-/// Reads the receipts of repeated operations on the worker, because there can be many.
+/// Fills in the receipts that the ledger already has, and passes the client on. A repeated
+/// request can have thousands of them, so the worker reads them, and not `submissions`, for
+/// which all clients wait. The head is read first: a block that is stored meanwhile is then
+/// above `checked_height`, and `submissions` checks it.
 void node_api::hand_over(const requester& caller, const waiting_client_ptr& client,
                          wait_options wait, callback<submission_result> done) {
   const auto head = node.ledger.head();
@@ -200,9 +205,14 @@ void node_api::hand_over(const requester& caller, const waiting_client_ptr& clie
   });
 }
 
+/// Sets what happens when the wait ends, and passes the client to `submissions` if any of its
+/// operations is still open. That actor calls `client->done` on its own thread. So only a short
+/// result is completed there, and one that is long or needs further reads goes to a worker.
 void node_api::await_receipts(const requester& caller, const waiting_client_ptr& client,
                               const callback<submission_result>& done) {
-  // Completing the receipt of a repeated operation reads it again.
+  // The receipts that we have by now come from the ledger, and can be old. complete_receipts
+  // reads one again if it has events, and check_repeated reads its batch. Both can need the
+  // archive.
   bool has_earlier_events = false, has_archived = false;
   for (const auto& status : client->result.operations) {
     if (!status.receipt) continue;
@@ -253,7 +263,9 @@ void node_api::complete_receipts(const account_id& author, submission_result& re
       if (!clock_problem) clock_problem = node.status().clock;
       executed.detail = *clock_problem;
     }
-    // A client can wait for minutes with the receipts of its first operations.
+    // A client can wait for minutes with the receipts of its first operations. If a row was
+    // erased meanwhile, our copy of its events may still have the values. So we ask the ledger
+    // again, unless no erasure was ordered since the receipt's block.
     if (executed.events.empty()) continue;
     if (!erased_through) erased_through = node.ledger.erasures.unreadable_through();
     if (*erased_through && **erased_through < executed.height) continue;
@@ -331,6 +343,9 @@ void node_api::next_events(std::shared_ptr<event_subscription> subscription,
   read_events(subscription, std::chrono::steady_clock::now() + wait, done);
 }
 
+/// Reads on a worker. If the subscriber has reached the head and got no events, it waits at
+/// `subscriptions`, and reads again when a block may concern it. The wake-up says how many
+/// blocks did not, so those are never read. At `heartbeat`, the subscriber gets an empty batch.
 void node_api::read_events(const std::shared_ptr<event_subscription>& subscription,
                            time_point heartbeat, const callback<event_batch>& done) {
   constexpr block_height far_behind = 100;

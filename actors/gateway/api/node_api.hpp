@@ -1,6 +1,18 @@
 // The typed interface of a node: operations, queries and subscriptions. REST, SOAP, XML and the
 // console translate to it, and it knows none of them. Shared by the gateway's actors. Its
 // functions read the ledger, so workers call them; callbacks run on any thread of the gateway.
+//
+// No function waits for a block. It reads what the ledger has, and if that is not enough, it
+// hands the client to the actor `submissions` or `subscriptions`, and returns. The callback
+// then continues on a worker if there is more to read. Otherwise three clients that wait for
+// receipts would occupy all workers of a workload.
+//
+// Much can change during such a wait: a token is replaced, an account loses rights, or a row is
+// erased. So streams and polls check the account again for each batch, and receipts are checked
+// for erasures just before they leave.
+//
+// An operation passes through `submit`, `encrypt`, `submit_encrypted`, `hand_over` and
+// `await_receipts`; submissions.hpp has the rest of its way.
 #pragma once
 
 #include "actors/gateway/api/freshness.hpp"
@@ -53,7 +65,7 @@ private:
   std::vector<webhook_counts> webhooks_;
 };
 
-/// A client's place in the stream of events.
+/// A client's position in the stream of events.
 struct event_subscription {
   requester subscriber;
   std::string token; ///< the stream ends with it
@@ -65,7 +77,7 @@ struct event_subscription {
 };
 
 struct event_batch {
-  std::vector<chain_event> events{}; ///< can be empty; then only the place may have moved
+  std::vector<chain_event> events{}; ///< can be empty; then only the position has moved
   block_height blocks_behind = 0;    ///< 0 unless the subscriber is far behind
   bool is_last = false;              ///< the node is stopping
 };
@@ -150,8 +162,8 @@ public:
 
   // --- workers; any thread. `account` is a principal::share_name.
 
-  /// A place among the slow requests, so that these leave room for quick ones. Null if the
-  /// workload needs none. Errors: too_busy.
+  /// A slot for a page or a scan. Their number is limited, so that slow requests leave room for
+  /// quick ones. Null if the workload needs none. Errors: too_busy.
   result<std::shared_ptr<fair_quota::share>> reserve(workload kind, const std::string& account);
   /// Runs `task` on a worker. `done` gets an error if there is no room, or if the task throws.
   template <class T, class Task>
@@ -180,7 +192,7 @@ public:
 
 private:
   using time_point = std::chrono::steady_clock::time_point;
-  /// With the error of a request_failure.
+  /// Runs `step`. If it throws a request_failure, returns that as an error.
   static result<void> attempt(const std::function<result<void>()>& step);
   static bool needs_archive_worker(const error& failure);
   struct encryption_job;
@@ -209,7 +221,7 @@ private:
           scans(std::max<std::size_t>(requests / 3, 1)) {}
     fair_quota pages, scans;
   };
-  /// Apart, because a few hosted parties could take all places.
+  /// Hosted parties have their own slots, because a few of them could otherwise take all.
   slow_places of_node_, of_hosted_;
   author_keys author_keys_;
 };

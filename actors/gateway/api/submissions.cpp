@@ -69,7 +69,7 @@ bool waiting_client::is_open(std::size_t index) const {
 void waiting_client::keep(std::size_t index, const receipt& executed,
                           std::size_t max_event_bytes) {
   auto& status = result.operations[index];
-  if (status.receipt) return; // from the ledger, and then from its block
+  if (status.receipt) return; // it was read from the ledger before its block arrived
   if (const auto& sent = requests[index]; sent && sent->attempt != executed.request)
     result.repeated.emplace_back(index, sent->identity);
   status.state = operation_state::finalized;
@@ -193,7 +193,9 @@ void submissions::admitted(const waiting_client_ptr& client,
     auto& status = client->result.operations[index];
     if (status.state != operation_state::pending) continue; // its receipt has arrived first
     const auto verdict = verdicts[i];
-    // The mempool compares ciphertexts. Only the receipt leads to the first attempt.
+    // The mempool compares ciphertexts, which differ in each attempt, so this may be no
+    // conflict. The operation stays pending. The receipt of the first attempt will lead
+    // node_api::check_repeated to its clear values.
     if (const auto& sent = client->requests[index];
         verdict == admission::conflict && sent && sent->identity.is_encrypted)
       continue;
@@ -286,6 +288,9 @@ void submissions::leave(const waiting_client_ptr& client) {
   by_deadline_.erase(entry);
 }
 
+/// Answers the client. Its open operations are reported as pending. A lookup of an id that this
+/// node has not seen recently gets not_found instead. `client` is a copy, because `leave`
+/// removes the pointers that the maps hold.
 void submissions::finish(waiting_client_ptr client, bool is_stopping) {
   if (client->is_waiting) leave(client);
   auto& statuses = client->result.operations;

@@ -1,6 +1,22 @@
 // Passes operations to the mempool, and keeps their clients waiting until they are accepted or
 // final. The number of waiting operations is limited and shared by accounts. The state of the
 // actor `submissions`; one thread.
+//
+// An operation is `pending`, then `accepted` or `refused` by the mempool, and `finalized` when
+// a stored block has its receipt. The receipt can overtake the mempool's answer. The operation
+// is *open* until it is refused or has reached the state that its client waits for. A client is
+// answered when none of its operations is open, or at its deadline.
+//
+// The hard part is to miss no receipt. A client sends an operation again, and a worker finds no
+// receipt at height 7. While the client is in our mailbox, we handle block 8, which has the
+// receipt of the first attempt. No later block will have one, so the client would wait until
+// its deadline. So `enter` reads the ledger again if we are ahead of the worker, and `executed`
+// does so if blocks were skipped for us.
+//
+// Invariants:
+// - A client is in `by_deadline_` exactly while its `is_waiting` is set.
+// - `by_id_` has `listed` entries for each waiting client, and none for others.
+// - `waiting_operations_` is the sum of `open` over the waiting clients.
 #pragma once
 
 #include "actors/gateway/api/load_history.hpp"
@@ -42,10 +58,10 @@ struct waiting_client {
   block_height checked_height = 0; ///< the ledger had no receipts of open operations up to here
   callback<submission_result> done;
 
-  // Of `submissions`.
+  // Only `submissions` uses the members below.
   std::vector<std::size_t> forwarded; ///< indexes of the operations that the mempool has got
   std::size_t open = 0;               ///< operations that have not reached `until`
-  std::size_t listed = 0;             ///< operations that can be found by their id
+  std::size_t listed = 0;             ///< its entries in submissions::by_id_
   bool is_waiting = false;
   fair_quota::share places; ///< one for each open operation
 
@@ -55,9 +71,11 @@ struct waiting_client {
   }
   /// Takes the receipt, and notes in `result.repeated` if it is not that of this attempt.
   void keep(std::size_t index, const receipt& executed, std::size_t max_event_bytes);
-  /// The receipts that the ledger has of open operations, by their index. `all`: also of those
-  /// whose id is new. One whose receipt the archive does not have is refused. Errors:
-  /// too_large, and see storage::would_wait.
+  /// Calls `found` for each open operation whose receipt the ledger has. An id that this node
+  /// has generated cannot have one before it is submitted, so those are looked up only with
+  /// `all`. If an operation was executed but the archive fails to give its receipt, it is
+  /// refused, unless the client is waiting already. Errors: too_large, and see
+  /// storage::would_wait.
   tallymesh::result<void>
   find_executed(const storage::ledger& ledger, bool all,
                 const std::function<void(std::size_t, const receipt&)>& found);

@@ -32,7 +32,7 @@ void subscriptions::enter(waiting_subscriber subscriber) {
   waiting_.emplace(deadline, std::move(subscriber));
 }
 
-/// S35.1: the replies to an open round can be older than this read.
+/// S35.1: the replies to an open round can be older than this read, so it needs the next one.
 void subscriptions::enter(waiting_read read) {
   reads_.emplace(read.deadline, queued_read{round_ + 1, std::move(read.wake)});
   if (!is_round_open_) start_next_round();

@@ -1,6 +1,17 @@
 // Keeps subscribers of events and deliveries waiting until a block concerns them, and reads
 // until the tables are fresh enough. They read the ledger themselves, so a slow one needs no
 // more memory than a fast one. The state of the actor `subscriptions`; one thread.
+//
+// A subscriber enters with the height of the first block that it has not read. That block can
+// be stored between its read and its arrival here. On an idle mesh nothing would then wake it
+// before its deadline, so `enter` wakes it at once. A block that does not concern a subscriber
+// only advances its height. So each waiting subscriber is above `height_`.
+//
+// A read with consistency=latest must see every operation that was final when it began. In a
+// round (S35), consensus asks a quorum how far the chain is. A read cannot use a round that is
+// already open: a peer may have replied, then another client got a receipt, and only then the
+// read began. So it waits for the next round. At most one round is open, and all reads that
+// arrive meanwhile share the next one.
 #pragma once
 
 #include "actors/gateway/scheduling/callback.hpp"

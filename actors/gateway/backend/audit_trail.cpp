@@ -16,7 +16,8 @@ constexpr std::uint64_t max_summed_rows = 100;
 /// With both, a line usually fits into the 8 KiB of a syslog message.
 constexpr std::size_t max_selection_bytes = 2048, max_entry_key_bytes = 4096;
 
-/// Our clients remove the values. This catches other clients that do not.
+/// A literal can be personal data, which must not reach the log. Our clients replace each by
+/// "?". This catches other clients that do not.
 bool has_sql_literal(std::string_view sql) {
   bool is_in_word = false;
   for (const unsigned char letter : sql) {
@@ -29,7 +30,7 @@ bool has_sql_literal(std::string_view sql) {
   return false;
 }
 
-/// Without a system call for each one.
+/// Random bytes in hexadecimal. They come from a pool, to save a system call for each entry.
 std::string next_salt() {
   thread_local std::array<std::uint8_t, 4096> pool;
   thread_local std::size_t used = pool.size();
@@ -57,15 +58,16 @@ void add_with_keys(std::vector<api::audit_entry>& entries, api::audit_entry entr
   }
 }
 
-/// Programs poll the public tables of nodes, accounts, contracts and copies, and ask for new
-/// erasures.
+/// Whether this read gets no entry. Programs poll the public tables of nodes, accounts,
+/// contracts and copies all the time, and ask for new erasures.
 bool is_routine_poll(std::string_view table, std::uint64_t rows) {
   if (table == "erasure.copies") return true;
   return table.starts_with("mesh.") ? table != "mesh.misfits"
                                     : table == "erasure.erasures" && rows == 0;
 }
 
-/// False if `last` is this key already.
+/// Sets `last` to this key. False if it was this key already, so that a row that is reported
+/// for each of its fields counts once.
 bool move_to(std::optional<bytes>& last, bytes_view key) {
   if (last && std::ranges::equal(*last, key)) return false;
   if (!last) last.emplace();
@@ -125,7 +127,8 @@ void audit_trail::select(std::string_view term) {
 
 void audit_trail::add_row(const contracts::table& table, bytes_view key) {
   const std::lock_guard lock(mutex_);
-  // Otherwise each anchor that a subscriber gets would cause the next one.
+  // The log is anchored by rows of these tables. If a subscriber's read of an anchor were
+  // logged, the new entry would need the next anchor, and so on without end.
   if (request_.kind == "subscription" && table.full_name.starts_with("audit.")) return;
   if (auto& use = use_of(table); move_to(use.last_row, key)) ++use.rows;
 }
@@ -195,6 +198,8 @@ void audit_trail::fail(const error& failure) {
   is_quiet_ = false;
 }
 
+/// The entries for what has happened since the last call, by table. A stream calls it for each
+/// part, but counts as one request for each table.
 std::vector<api::audit_entry> audit_trail::take_entries() {
   std::vector<api::audit_entry> entries;
   // Later parts of a response get an entry only if they have rows.
@@ -235,6 +240,7 @@ result<void> audit_trail::commit() {
   if (must_write && written) return {};
   for (auto& entry : entries) {
     if (!written) {
+      // The client will not get these rows, so the sum notes a refusal instead.
       if (entry.decrypted) decryptions_logged_ = written;
       entry.kind = "refusal";
       entry.outcome = written.error().name();

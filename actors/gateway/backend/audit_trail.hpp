@@ -1,5 +1,12 @@
 // What one request has read, on its way into the audit log. No query runs without one, and the
 // dispatcher commits it before each part of the response leaves. Any thread.
+//
+// Queries report each row and each decryption, and `commit` turns them into entries. To write
+// an entry for each small read would cost too much, so most are only added to a sum in memory,
+// which the log writes later. Decryptions, exports and long reads are written at once.
+// Otherwise an insider could export a table, kill the node, and leave no trace.
+//
+// If that write fails, `commit` returns the error, and the client gets it instead of the data.
 #pragma once
 
 #include "actors/audit/log.hpp"
@@ -18,7 +25,8 @@ public:
 
   /// `interface`: empty if it stays the same.
   void identify(std::string account, std::string_view interface = {});
-  /// From the header Tallymesh-Purpose. What would be written at once still is.
+  /// Takes the kind of a read, "sql" or "export", from the header Tallymesh-Purpose. The client
+  /// chooses this header, so it cannot turn an entry that is written at once into a sum.
   void state_purpose(std::string_view header);
   /// The request is about this table, even if it gets no rows.
   void name_table(const contracts::table& table);

@@ -1,4 +1,10 @@
 // The node as the gateway sees it. Its functions are called from any thread of the gateway.
+//
+// Only the gateway's folder actors/ knows the node's context and its actors. The others get
+// what they need through this struct, which actors/child_specs.cpp fills in, and which a test
+// can fill with its own ledger and functions. What changes while the node runs is a function,
+// so two calls can give different results. A query therefore calls `rules` once, and keeps the
+// pointer.
 #pragma once
 
 #include "actors/gateway/backend/audit_trail.hpp"

@@ -7,7 +7,7 @@
 
 namespace tallymesh::gateway {
 
-/// The name of a recorded one has no dot.
+/// An ad hoc comparison is named "contract.table". The name of a recorded one has no dot.
 static bool is_ad_hoc(const api::comparison& last) {
   return last.name.find('.') != std::string::npos;
 }

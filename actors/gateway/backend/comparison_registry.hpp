@@ -2,6 +2,10 @@
 // An ad hoc one is named after its table, and a party has only one for each table. They are
 // kept in a file, so that a restart does not end an alarm. Any thread; changes wait for the
 // disk.
+//
+// A change edits a copy of the list, writes the file, and only then replaces the list. So a
+// client whose result was accepted finds it after a restart, and a failed write changes
+// nothing.
 #pragma once
 
 #include "contracts/builtin/copy_reports.hpp"

@@ -20,7 +20,8 @@ public:
   const operation* find(const receipt& executed);
 
 private:
-  /// A lane can fork, so a place can have several batches.
+  /// The batches with one number in a lane. There are several if the lane has forked, and the
+  /// digest in the receipt then tells which operation was executed.
   struct opened_place {
     std::uint64_t seq = 0;
     std::vector<batch_ptr> batches;

@@ -31,6 +31,8 @@ sync_memory::sync_memory(std::filesystem::path file,
     : file_(std::move(file)), registry_(std::move(registry)) {
   using namespace std::chrono;
   constexpr std::size_t max_file_bytes = 4 << 20;
+  // We do not know whether the process still runs, so its report must be old enough for
+  // sync_state::is_silent, whatever the file and the clock say.
   constexpr milliseconds min_age = seconds(61), max_age = days(3650);
   if (!registry_->all().empty()) return; // only the gateway has restarted
   const auto text = configs::read_bounded(file_, max_file_bytes);

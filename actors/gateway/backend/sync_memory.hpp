@@ -2,6 +2,10 @@
 // hide one that has crashed, such as together with the node's host. The file has no entries and
 // no problems, because these quote values, and no erasure reaches it. Any thread; changes wait
 // for the disk.
+//
+// The registry of reports is in memory. Suppose that a power cut ends both the node and `tally
+// sync`, and only the node starts again. With an empty registry, it would show no
+// synchronisation at all, instead of one that is silent.
 #pragma once
 
 #include "actors/runtime/status/syncs.hpp"

@@ -42,7 +42,8 @@ result<void> check_account(const query_context& context, const value_map& argume
   return {};
 }
 
-/// A session can only join an open vote of another node.
+/// A session can only join an open vote of another node, with the same arguments. So whoever
+/// has stolen one cannot propose a change of its own.
 result<void> check_node_vote(const query_context& context, const std::string& action,
                              const value_map& arguments) {
   using namespace contracts;
@@ -51,7 +52,7 @@ result<void> check_node_vote(const query_context& context, const std::string& ac
     return refused("move its own node");
   if (action == "remove_node" && subject == context.reader.party)
     return refused("remove its own node");
-  // As with a new key, whoever runs that node gets the party's accounts and balance.
+  // Whoever runs that node would get the party's accounts and balance, as with a new key.
   if (action == "add_node" && context.mesh().index_of(subject))
     return refused("give a node to an existing party");
   TALLYMESH_TRY(const auto votes,

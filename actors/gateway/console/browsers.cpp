@@ -98,6 +98,7 @@ backend with_sessions(backend node, sessions_ptr known) {
     caller = session->token.empty() ? principal_named(rules()->mesh(), here, session->account)
                                     : by_token(session->token);
     if (caller && session->basis.holds_for(*caller)) return caller;
+    // The session has ended. A barred account is still returned, so that the user learns why.
     known->cookies.take(secret);
     if (caller && caller->barred.empty()) caller.reset();
     return caller;
@@ -160,7 +161,7 @@ std::optional<screened> screen_browser(const backend& node, sessions& known,
   } else if (!secret.empty()) {
     if (use == session_use::refused)
       return turned_away(403, "a session cannot do this; send a bearer token");
-    // Digests are compared, so the time reveals nothing.
+    // We compare digests of the two proofs, so that the time does not reveal how much is right.
     if ((use == session_use::needs_proof || head.reveals)
         && proof_of(known, head.proof) != proof_of(known, proof_of(known, secret)))
       return turned_away(

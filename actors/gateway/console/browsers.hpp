@@ -1,5 +1,18 @@
 // What browsers may ask: the console's files, logging in and out, and the API with a session
 // cookie instead of a token. README.md explains the rules. Any thread.
+//
+// A browser adds the cookie by itself, also to requests that another site causes. So before a
+// cookie counts, we check three things:
+// - The host is one of ours. Otherwise a site could point its own name to this node, and be of
+//   the same origin (DNS rebinding).
+// - The request does not come from a page of another origin, which could otherwise act for the
+//   user (cross-site request forgery).
+// - For sensitive requests, it has the *proof*, a value that the page got at the login.
+//   Browsers send a cookie to all ports of a host, so another server there learns the cookie,
+//   but not the proof.
+//
+// The cookie is then passed on as a token with a secret prefix, so that the rest of the gateway
+// needs no second way to authenticate.
 #pragma once
 
 #include "actors/gateway/console/sessions.hpp"

@@ -183,7 +183,9 @@ private:
     }
   }
 
-  /// False if this node's own consensus does not read what the peers report.
+  /// False if this node's own consensus does not read what the peers report, because it is
+  /// paused, late or halted. The peers would then seem silent and behind, although the fault is
+  /// here.
   bool is_listening() const {
     constexpr std::int64_t late_us = 1'000'000;
     for (const auto& each : tree_.actors)
@@ -197,7 +199,8 @@ private:
     std::vector<std::int64_t> claims;
     for (const auto& each : partners_)
       if (each.link.is_voter) claims.push_back(each.height.value_or(0));
-    // Faulty nodes can claim any height, so f + 1 nodes must have reached it.
+    // A faulty node can claim any height, and all others would seem to lag. So we take the
+    // highest height that f + 1 voters claim, or our own.
     std::ranges::sort(claims, std::greater());
     highest_ = std::max(claims[(claims.size() - 1) / 3], *partners_[node_.lane].height);
     for (auto& each : partners_) {

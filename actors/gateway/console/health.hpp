@@ -1,5 +1,8 @@
 // /v1/mesh, /v1/nodes and /v1/why: what this node knows of itself and its links. The actors are
 // asked at most twice a second, however many clients there are. Any thread.
+//
+// The first request after a result has expired asks the introspector. Requests that arrive
+// meanwhile wait in `waiting_` for the same answer.
 #pragma once
 
 #include "actors/gateway/routing/route.hpp"

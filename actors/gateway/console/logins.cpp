@@ -47,12 +47,17 @@ result<void> require_oidc(const sessions& known) {
                "other_login_method"};
 }
 
-/// screen_browser has checked host and origin, and the provider checks the whole.
+/// It comes from headers of the client. But screen_browser has checked host and origin, and the
+/// provider accepts only the URIs that are registered with it.
 std::string redirect_uri_of(const request& request) {
   const bool uses_tls = request.is_secure || request.origin.starts_with("https://");
   return (uses_tls ? "https://" : "http://") + request.host + "/";
 }
 
+/// The account of an invitation, if the invitation could still be made now. It is void if its
+/// inviter has lost the right, if either account was disabled since, or if the party has moved.
+/// A session cannot invite an administrator, so its invitation is also void if the account has
+/// become one.
 result<principal> invitee_of(sessions& known, const call& handled, const std::string& secret) {
   TALLYMESH_TRY(const auto terms, known.passwords.terms_of(secret, wall_clock_ms()));
   TALLYMESH_TRY(auto account, enabled_account(handled, terms.account));
@@ -78,7 +83,8 @@ result<response> start_password_session(sessions& known, const call& handled,
   auto started = start_session(known, handled, account, {},
                                password->invited_by_session ? login_basis::rank::auditor
                                                             : login_basis::rank::administrator);
-  // A reset since the check of the password may have missed this session.
+  // A reset removes the password, and then ends the account's sessions. If it ran between our
+  // check of the password and start_session, it has missed this session. So we check again.
   if (!known.passwords.find(account.full_name())) return login::wrong_login();
   return started;
 }
@@ -158,7 +164,8 @@ result<response> finish_oidc(sessions& known, const call& handled) {
   // The provider never speaks for a hosted party.
   TALLYMESH_TRY(const auto account,
                 enabled_account(handled, mapped.name + "@" + handled.api.node.name));
-  // Most providers have a user "admin" of their own.
+  // Most providers have a user "admin" of their own, whom a rule with * would map to our
+  // administrator. So such a rule is good only for ordinary users.
   const auto highest =
       mapped.is_by_pattern ? login_basis::rank::user : login_basis::rank::administrator;
   if (login_basis::rank_of(account) > highest)

@@ -1,6 +1,11 @@
 // Sessions of browsers, and the ways to start one. A session is a random secret that stands for
 // an account. If a token has started it, it ends when the token does. Sessions are kept in
 // memory only. Any thread.
+//
+// Nothing tells a session when its account changes on the chain. Instead it keeps a
+// `login_basis`, which is compared with the account at each use. The basis counts how often the
+// account was disabled. With only a flag, a stolen session would work again as soon as an
+// administrator had disabled the account and enabled it again.
 #pragma once
 
 #include "actors/gateway/http/failure_limiter.hpp"

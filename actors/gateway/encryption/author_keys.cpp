@@ -15,8 +15,11 @@ namespace {
 constexpr std::size_t max_scopes = 100'000, max_new_keys_per_hour = 10'000;
 
 struct scope_readers {
-  /// Covers the places of changes, so only a change of tier brings back an earlier value. A
-  /// party that was a reader for a while may have been given the key of that time.
+  /// A key stays in use while this is the same. The names of the readers would not be enough: a
+  /// party can become a reader, be given the key, and be removed again between two of our
+  /// requests. So this also covers the positions of the last changes on the chain, which never
+  /// repeat. Only a change of tier can bring an earlier value back, and `key_for` checks for
+  /// that.
   digest state;
   std::vector<encryption::recipient> with_key;
   std::vector<node_index> without_key; ///< nodes
@@ -134,7 +137,8 @@ result<std::optional<author_key>> author_keys::key_for(const query_context& cont
   return std::optional(created);
 }
 
-/// An account of this node pays for its keys, but a guest does not.
+/// Each new key costs an operation of this node. An account of this node pays for it, but a
+/// guest does not, so the number is limited.
 result<void> author_keys::count_new_key(const std::string& account) {
   constexpr std::int64_t hour_ms = 3'600'000;
   if (const auto now_ms = wall_clock_ms(); std::abs(now_ms - counted_since_ms_) >= hour_ms) {

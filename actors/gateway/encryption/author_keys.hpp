@@ -1,6 +1,15 @@
 // The data keys with which this gateway encrypts (contracts/encryption.md). It uses only keys
 // that it has created, because it cannot know who has the others. They stay in memory, so a
 // restart begins new ones. Any thread.
+//
+// A *scope* is an encrypted field together with the owners of a row, and has one key at a time.
+// A new key is first *unshared*: each request that needs it gets the same operation, which
+// gives the key to its readers. When `shared` reports that this was executed, the key is in
+// use. If values could use it earlier, a crash of this node would lose the only copy of their
+// key.
+//
+// A key is replaced as soon as its readers may have changed. Otherwise a party that is no
+// longer a reader could decrypt new values with the key that it has kept.
 #pragma once
 
 #include "actors/gateway/queries/context.hpp"

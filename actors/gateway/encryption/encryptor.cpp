@@ -14,7 +14,8 @@ namespace {
 constexpr std::size_t max_request_values = 200'000;
 /// Of the stored rows that a request reads to compare its values.
 constexpr std::size_t max_compared_bytes = std::size_t{64} << 20;
-/// For each place: the stored one, and the newest of the request.
+/// For each field of a row. We keep the first value, which is the stored one if we know that,
+/// and the newest ones of the request.
 constexpr std::size_t max_known_values = 4;
 
 std::vector<encryption::argument> arguments_of(const query_context& context,
@@ -129,6 +130,8 @@ result<void> encryptor::add_value(const operation& request, encryption::argument
   return {};
 }
 
+/// The values of this field and row whose ciphertexts can be reused. The first call reads and
+/// decrypts the stored one.
 result<encryptor::known_values*> encryptor::known_at(const encryption::argument& argument) {
   const auto [entry, is_new] =
       known_.try_emplace({argument.column, std::string(as_text(argument.row_key))});
@@ -145,7 +148,8 @@ result<encryptor::known_values*> encryptor::known_at(const encryption::argument&
     last_row_ = {argument.table, argument.row_key, std::move(stored.row)};
     if (last_row_.content) compared_bytes_ += last_row_.content->size();
   }
-  // Otherwise `no_change` would confirm a guess.
+  // An account that may not know the stored value always gets a new ciphertext. Otherwise
+  // `no_change` would confirm a guess.
   if (!last_row_.content || !may_know(context_, argument)) return known;
   const auto stored = contracts::row_view(*last_row_.content).value_of(argument.type().name);
   if (stored.is_null()) return known;
@@ -156,6 +160,8 @@ result<encryptor::known_values*> encryptor::known_at(const encryption::argument&
   return known;
 }
 
+/// If the key must wait for a reader or be shared first, this notes it and still returns a key.
+/// `add` then goes on, and finds all missing keys in one attempt.
 result<encryption::data_key> encryptor::key_for(const encryption::argument& argument) {
   if (keys_ == nullptr) return encryption::data_key();
   const auto scope_key = encryption::scope_key_of(*argument.table, argument.row_key);

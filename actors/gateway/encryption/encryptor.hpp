@@ -1,6 +1,15 @@
 // Encrypts the values of one request, and recognises operations that are sent again although
 // their ciphertexts differ (CONTRACTS.md). Reads the ledger, so it runs on a worker.
 // One thread.
+//
+// The executor cannot decrypt, and compares only bytes. If an unchanged value got a new
+// ciphertext, it would count as a change, and no `expect` would ever hold. So we decrypt the
+// stored value, and reuse its ciphertext if the new value is equal. We do so only if the
+// account may know that value, because the result `no_change` would confirm a guess.
+//
+// An object serves one attempt. `add` computes the ciphertexts. If a key is missing, the caller
+// waits for it, and starts again with a new object. Otherwise it calls `apply`, which alone
+// changes the operations. node_api::continue_encrypting does all this.
 #pragma once
 
 #include "actors/gateway/encryption/author_keys.hpp"
@@ -52,7 +61,7 @@ public:
   void apply(std::map<const operation*, std::vector<prepared_value>>* prepared = nullptr);
 
 private:
-  /// A value that a place has, or gets from an earlier operation of the request.
+  /// A value that a field of a row has, or gets from an earlier operation of the request.
   struct known_value {
     value clear;
     bytes ciphertext;

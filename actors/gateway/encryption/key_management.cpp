@@ -13,8 +13,10 @@ namespace {
 
 constexpr std::size_t shared_keys_per_page = 200;
 
-/// The id covers the scope. So a wrap that was copied into another scope is not passed on. The
-/// node can open those for itself, and for the parties that it hosts or has hosted.
+/// The data key, if this node can open one of its wraps: those for itself, and those for the
+/// parties that it hosts or has hosted. Someone could copy a wrap into another scope, so that
+/// we give its key to the readers there. But the id of a key covers its scope, so such a wrap
+/// is not passed on.
 std::optional<encryption::data_key> own_key(const backend& node, const node::known_key& key) {
   for (const auto& each : key.wraps)
     if (const auto found = each.unwrap(node.keys->own, node.chain)) return found;

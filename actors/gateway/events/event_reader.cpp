@@ -34,7 +34,9 @@ std::string event_place::to_text(std::span<const recovery_plan> recoveries) cons
   return std::to_string(height) + "-" + std::to_string(number) + suffix;
 }
 
-/// A plan can replace an earlier one, and so begin below it (S30.4).
+/// Moves `place` back to the start of the lowest recovery that followed `known`; of all, if
+/// `known` is the end. That need not be the first of them, because a plan can replace an
+/// earlier one, and so begin below it (S30.4).
 static event_place before_plans_after(std::span<const recovery_plan>::iterator known,
                                       event_place place,
                                       std::span<const recovery_plan> recoveries) {
@@ -51,7 +53,9 @@ event_place event_place::kept_by(std::span<const recovery_plan> recoveries,
   return before_plans_after(named, *this, recoveries);
 }
 
-/// The subscriber has seen the chain up to the recovery after the one that its id names.
+/// The error for the id of an event that a recovery has discarded. The suffix of the id names
+/// the last recovery that the subscriber knew. What it has seen is still valid up to where the
+/// later recoveries begin, so the error tells it to continue there.
 static error lost_event(std::string_view suffix, const event_place& place,
                         std::span<const recovery_plan> recoveries) {
   const auto named = std::ranges::find(recoveries, suffix, id_suffix);
@@ -170,7 +174,9 @@ bool event_reader::is_about(std::string_view table, const bytes& key) const {
   return filter_.wants_table(table) && (!filter_.record || key == *filter_.record);
 }
 
-/// See mark_end. Empty unless the operation has an order. An erasure can remove them.
+/// An operation with an order can hold several transactions, and returns a bit for each of its
+/// changes that says whether one ends there (see mark_end). Empty for other operations, and if
+/// an erasure has removed the result.
 static bytes_view transaction_ends(const receipt& executed) {
   const auto* returned = executed.ok() && executed.detail == ordered_detail
                              ? result_among(executed.events)
@@ -261,7 +267,8 @@ void event_reader::read_change(const change& changed, const receipt& cause,
   add(std::move(event), row_bytes);
 }
 
-/// Only when it is ordered, and only for readers who may see the key in the order.
+/// An erasure is an event only when it is ordered, not when its order changes later, and only
+/// for readers who may see the key in the order.
 void event_reader::read_erasure(const change& changed) {
   if (!filter_.wants("erase") || changed.before || !changed.after) return;
   const auto order = contracts::erasure::order_of(contracts::stored_row(*changed.after));
@@ -275,7 +282,7 @@ void event_reader::read_erasure(const change& changed) {
       changed.after->size());
 }
 
-/// Only when it is handed out, not when its state changes.
+/// A delivery is an event only when it is handed out, not when its state changes.
 void event_reader::read_delivery(const change& changed) {
   if (!filter_.wants("delivery") || changed.before || !changed.after) return;
   const auto row = contracts::stored_row(*changed.after);

@@ -1,5 +1,11 @@
 // Reads what happened in a block as events, as far as the subscriber wants it and may see it.
 // API.md describes them. One thread.
+//
+// Events are not stored, but derived from the block for each subscriber. A subscriber must be
+// able to continue at another node, with another filter or with other rights. So every possible
+// event gets its number, whether this subscriber gets it or not. If we counted only those that
+// we send, the id "57-3" would name another event after a change of rights, and the subscriber
+// would skip or repeat some.
 #pragma once
 
 #include "actors/gateway/queries/queries.hpp"
@@ -11,9 +17,9 @@
 
 namespace tallymesh::gateway {
 
-/// The place of an event on the chain, the same at every node. `number` counts the events of a
-/// block from 1: for each operation its changes, then its receipt; at last the block itself. 0
-/// is before all of them. A new version of a contract comes before the changes of its
+/// The position of an event on the chain, the same at every node. `number` counts the events of
+/// a block from 1: for each operation its changes, then its receipt; at last the block itself.
+/// 0 is before all of them. A new version of a contract comes before the changes of its
 /// operation. A new delivery or order to erase has two: its own event, then the change.
 /// A recovery is the first event of its block.
 struct event_place {
@@ -25,8 +31,9 @@ struct event_place {
   /// Errors: malformed; conflict (the event is not on this chain).
   static result<event_place> from_text(std::string_view text,
                                        std::span<const recovery_plan> recoveries);
-  /// The last place up to this one that is still on the chain. `known`: the block of the last
-  /// recovery when this place was reached; zero if there was none.
+  /// A recovery can discard blocks and use their heights again. This returns the last position
+  /// up to this one that is still on the chain. `known`: the block of the last recovery when
+  /// this position was reached; zero if there was none.
   event_place kept_by(std::span<const recovery_plan> recoveries, const digest& known) const;
   auto operator<=>(const event_place&) const = default;
   template <class Archive>

@@ -32,6 +32,8 @@ static std::shared_ptr<const execution> without_erased(std::shared_ptr<const exe
     erase_events(
         *std::ranges::lower_bound(copy->receipts, each.position, {}, &receipt::position));
   }
+  // What an action has returned can quote an erased row, too. We conceal it if its sources name
+  // that row or the whole table, unless the action came after the order.
   std::map<bytes, std::uint32_t> erased_sources; // with the position of the last order
   for (const auto& [row, order] : orders)
     for (const auto key : {bytes_view(row.second), bytes_view()}) {

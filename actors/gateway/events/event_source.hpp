@@ -1,5 +1,10 @@
 // The events of the chain for an account, with the rights that it has now. Keeps blocks for
 // some seconds, because many subscribers read the same ones. Any thread.
+//
+// The cache must not undo an erasure. Block 7 stores a row and is cached, and block 8 orders to
+// erase that row. The ledger now hides the values in block 7, but our copy still has them. So
+// each copy notes up to which height erasures are applied to it, and is dropped as soon as the
+// ledger has a later one.
 #pragma once
 
 #include "actors/gateway/events/event_reader.hpp"

@@ -124,9 +124,9 @@ private:
   static constexpr auto no_deadline = clock::time_point::max();
   enum class phase : std::uint8_t { greeting, head, body, handled, writing, lingering };
 
-  /// A function that another thread must call once; then `next` runs on this one. Until then
-  /// the connection keeps its shares, even if it is closed. The function owns nothing of the
-  /// server, which may be gone by then.
+  /// Returns a function that another thread must call once; then `next` runs on this thread.
+  /// Until then the connection keeps itself alive, and with it its shares, even if it is
+  /// closed. The function owns nothing of the server, which may be gone by then.
   template <class Value>
   std::function<void(Value)> resume_with(void (connection::*next)(Value)) {
     while_waiting_ = shared_from_this();
@@ -151,7 +151,9 @@ private:
     deadline_ = clock::now() + time;
     if (!timer_runs_ || deadline_ < timer_.expiry()) start_timer();
   }
-  /// Each request moves the deadline several times. That is cheaper than restarting the timer.
+  /// Each request moves the deadline several times, and to restart the timer each time would
+  /// cost too much. So the timer may expire early, and then starts again for the present
+  /// deadline.
   void start_timer() {
     timer_runs_ = true;
     timer_.expires_at(deadline_);

@@ -1,5 +1,15 @@
 // A client's connection: reads requests, has them handled one at a time, and writes the
 // responses. Keeps itself alive while it waits for something. For the server's thread.
+//
+// Its phases are `greeting` (TLS), then `head`, `body`, `handled` and `writing` for each
+// request, and at last `lingering`. While it waits for the client, it has a deadline. While it
+// waits for a handler, it has none, and reads nothing, so a client that sends faster than we
+// work is slowed down by TCP.
+//
+// Whatever a request uses is a share of its account: a slot among the requests in flight, the
+// memory of its body, and that of a long response. A connection that is closed keeps these
+// until its worker has answered. Otherwise a client could send a request, have its connection
+// closed, and repeat this to queue work without limit.
 #pragma once
 
 #include "actors/gateway/http/connection_list.hpp"

@@ -1,5 +1,9 @@
 // All open connections. Decides which one is closed when there is no room for a new one. Owned
 // by `shared_parts`.
+//
+// If a full server refused new connections, anybody could lock all clients out by opening idle
+// ones, without any token. So a new connection replaces an idle one, and those without a valid
+// token go first.
 #pragma once
 
 #include <cstdint>

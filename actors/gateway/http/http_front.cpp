@@ -104,6 +104,8 @@ http_front::http_front(std::shared_ptr<net::io_context> io, front_settings setti
 http_front::~http_front() {
   stop_accepting();
   // Connections hold shares of their accounts, and live until their pending handlers have run.
+  // So we close them and run these handlers. The second pass releases those that wait for a
+  // worker.
   for (const auto close : {close_now, abandon}) {
     for (const auto& each : state_->parts->open.all())
       close(each);

@@ -24,6 +24,9 @@ void request_parser::refuse_size() {
                        + " bytes; split it into several requests"};
 }
 
+/// Besides parsing, this limits the bytes that are no body: the head, chunk lines and trailers.
+/// Of each step of Beast, these are the bytes that did not reach on_body_impl. An unfinished
+/// line counts, too, or a client could fill the memory with a line that never ends.
 std::size_t request_parser::take(std::string_view input) {
   constexpr std::size_t shortest_last_chunk = 5; // Beast asserts that there are as many bytes
   constexpr std::size_t plain_chunk_line = 20;   // not counted, so a body may have many chunks

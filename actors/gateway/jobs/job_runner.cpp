@@ -22,7 +22,8 @@ using way = child_end::way;
 constexpr std::size_t max_request_bytes = 1 << 20, max_files = 100, max_threads = 16;
 constexpr std::size_t max_resident_bytes = 1200 << 20, max_written_bytes = 1 << 30;
 constexpr std::size_t max_error_bytes = 1 << 20, max_logged_bytes = 400;
-/// A client that has gone is noticed only when something is written to it.
+/// A client that has gone is noticed only when something is written to it. So a silent job
+/// sends an empty line this often.
 constexpr auto heartbeat = 250ms;
 
 std::string mebibytes(std::uintmax_t bytes) { return std::to_string(bytes >> 20) + " MiB"; }
@@ -185,7 +186,7 @@ result<void> job_runner::write(job& receiver, std::string_view bytes) {
   return write(receiver, bytes.substr(line_end + 1));
 }
 
-/// A node with a full disk stops.
+/// A node with a full disk stops, so jobs must leave it some room.
 result<void> job_runner::check_disk() const {
   std::error_code failure;
   if (fs::space(settings_.directory, failure).available >= settings_.min_free_disk_bytes)

@@ -1,6 +1,20 @@
 // Runs the jobs of the console as child processes: keeps their input in a directory, lets them
 // take turns, passes their output on unread, and removes all that they leave. For the thread of
 // the actor `jobs`; it writes files, but never waits for a job.
+//
+// A job goes through its phases in this order, and can end in each:
+// - `request`: the client uploads the first line, which says what to do;
+// - `file`: it uploads the rest;
+// - `waiting`: the input is complete, and the job waits for its turn;
+// - `running`: the process runs, and only now is its token valid;
+// - `ended`: process and directory are gone, but the client can still read the last output.
+//
+// The client's connection owns the ticket, and we hold only a weak pointer. When a user closes
+// the tab, the ticket expires, and the next `tick` kills the process and removes the files.
+// Without this, an abandoned job would keep its account's only turn until its time limit.
+//
+// A file can take over the process that parses it (see README.md), so `tick` also watches the
+// memory, threads and files of each process from outside.
 #pragma once
 
 #include "actors/gateway/api/job_requests.hpp"
@@ -63,7 +77,7 @@ private:
     std::optional<child_process> process{};
     std::string output{}; ///< not passed on yet
     std::optional<error> failure{};
-    bool is_in_line = false;
+    bool is_in_line = false; ///< the output so far ends within a line
     clock::time_point next_heartbeat{};
     std::optional<callback<std::optional<std::string>>> reader{};
   };

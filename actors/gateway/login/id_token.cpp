@@ -126,7 +126,8 @@ result<void> check_claims(const boost::json::value& claims, const expected_claim
   if (text::number_at(claims, "exp") <= expected.now_s - max_clock_skew_s
       || start_s > expected.now_s + max_clock_skew_s)
     return bad_id_token("expiry", "is not valid now; check the clocks of node and provider");
-  // Whoever sits at the browser can remove max_age from the URL.
+  // We ask the provider for a recent login with max_age, but whoever sits at the browser can
+  // remove that from the URL. So we check the time of the login ourselves.
   const auto* auth_time = text::member(claims, "auth_time");
   const bool has_auth_time = auth_time != nullptr && !auth_time->is_null();
   if (!has_auth_time && expected.requires_auth_time)

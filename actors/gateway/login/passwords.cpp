@@ -11,7 +11,8 @@ namespace tallymesh::gateway::login {
 
 namespace {
 
-/// The hash has a random salt, so this reveals nothing.
+/// Names a password among the void tokens, which go on the chain. The stored hash has a random
+/// salt, so nobody can test guesses against this.
 configs::token_hash fingerprint_of(const stored_password& stored) {
   return configs::hash_token(stored.hash);
 }
@@ -193,7 +194,9 @@ result<void> password_store::verify(const api::password_login& attempt, std::int
   const auto found = passwords_.find(attempt.account);
   if (found == passwords_.end() || found->second.hash != stored->hash) return wrong_login();
   auto& entry = found->second;
-  if (now_ms < entry.locked_until_ms) return wrong_login(); // or guessing could go on
+  // A lock refuses even the right factors. Otherwise an attacker could go on guessing.
+  if (now_ms < entry.locked_until_ms) return wrong_login();
+  // False for a wrong code, which has no step, and for one that was used.
   const bool has_new_code = step > entry.last_step;
   if (!knows_password || !has_new_code) {
     // A stranger has neither factor, and so cannot lock the account.

@@ -1,6 +1,13 @@
 // Passwords with their TOTP keys, and the invitations that set them. README.md explains the
 // rules. Invitations and failures are kept in memory only. Accounts have their full names. For
 // workers, because hashing and writing take long.
+//
+// An account has an invitation, a password, or neither. `invite` removes what it had, and
+// `enrol` turns the invitation into a password.
+//
+// A hash takes long, so `enrol` and `verify` compute it without the mutex, and check their
+// entry again afterwards. Otherwise two requests could both use one invitation or one code, or
+// a login could succeed with a password that an administrator has just removed.
 #pragma once
 
 #include "configs/tokens.hpp"
@@ -59,7 +66,8 @@ public:
   /// Removes both where the account's party has moved since. Errors: storage.
   result<void>
   forget_moved(const std::function<std::uint64_t(const std::string&)>& moved_height_of);
-  /// They may be those of a thief.
+  /// Call it when the credentials of `inviter` are replaced. They may have been stolen, and the
+  /// thief may have invited accounts in order to keep access.
   void cancel_invitations_by(const std::string& inviter);
 
   // Errors of these three: "invalid_invitation".

@@ -127,7 +127,8 @@ result<api::oidc_redirect> oidc_provider::begin(const std::string& redirect_uri,
   const auto content = std::to_string(now_ms) + " " + to_hex(random_cursor_key());
   const auto ticket = make_cursor(ticket_key_, as_bytes(content), as_bytes(redirect_uri));
   const auto challenge = plain_sha256(as_bytes(derive("verifier", ticket)));
-  // Without max_age, one click would undo the end of an idle session.
+  // The provider has a session of its own. Without max_age, whoever finds an unattended browser
+  // could undo the end of an idle session with one click.
   const auto query = form_with({{"response_type", "code"},
                                 {"client_id", config_.client_id},
                                 {"redirect_uri", redirect_uri},

@@ -1,6 +1,14 @@
 // The node as a client of an OpenID provider: the authorization code flow with PKCE. It stores
 // nothing for a login that has begun. Calls wait for the provider, so only the workers of the
 // workload `login` make them.
+//
+// Anybody can begin a login, so a table of begun logins could be flooded. Instead the browser
+// keeps an encrypted ticket, from which we derive state, nonce and code verifier again. This
+// also binds the login to that browser. An attacker could send a victim the link with the
+// attacker's own code and state, so that the victim works in the wrong account. But the
+// victim's tab lacks the ticket that matches this state. README.md has the steps.
+//
+// The keys of the tickets are random, so a restart of the node ends the logins that have begun.
 #pragma once
 
 #include "actors/gateway/backend/cursor.hpp"

@@ -15,7 +15,8 @@ namespace {
 /// Changes to other authors' rows that a query for a row's history may skip.
 constexpr std::size_t max_skipped_changes = 1000;
 
-/// If only the key of a deleted row retires, that is no change for a reader either.
+/// Changes that readers never get: the first half of an anonymising, and the retirement of a
+/// key whose row was already deleted.
 bool is_internal(const change& changed) {
   return begins_anonymising(changed)
          || (changed.is_retirement() && !changed.before && !changed.before_erased);
@@ -147,8 +148,10 @@ bool matches(const change_query& query, contracts::visible_rows& visible,
   return value_in(entry.change.before) != value_in(entry.change.after);
 }
 
-/// Where a history goes on after a change to another author's row: with the row that had this
-/// key before. A row that has had other keys can have shared this one with others in turns.
+/// Where the history of a key goes on after a change of a row that the reader may not see. The
+/// earlier changes of that row are hidden, too, so we jump to its creation, and from there to
+/// the row that had the key before. But a row that has had other keys can have shared this one
+/// with other rows in turns. Then we go back one change at a time.
 result<change_place> place_before_row(const query_context& context,
                                       const storage::history_entry& entry) {
   const auto& changed = entry.change;
@@ -202,7 +205,9 @@ error no_such_operation(const std::string& account, const operation_id& id) {
                                            "of its block");
 }
 
-/// Histories contain ids of other accounts, so those can be traced without their author.
+/// Without an author, the reader's own operation goes first. Otherwise we accept that of any
+/// one account: histories show the ids of other accounts, and the id alone should be enough to
+/// trace them.
 result<receipt> receipt_named(const query_context& context, const operation_name& name) {
   const auto author = name.author.value_or(context.reader.id());
   TALLYMESH_TRY(auto found, name.height ? receipts_in_block(context, name)
@@ -256,6 +261,11 @@ result<visible_change> visible_part(const query_context& context,
                         changed.anonymises()};
 }
 
+/// Follows the chain of changes backwards, one at a time. A key can have belonged to several
+/// rows, of which the reader may see only some; the others are skipped. If the row got its key
+/// by a rekey and `follows_row` is set, we continue under its earlier key, which the cursor
+/// then carries. There the history ends with the creation of the row, because older changes of
+/// that key belong to other rows.
 result<change_page> row_history(const query_context& context, const row_name& name,
                                 const page_request& page, history_options options) {
   TALLYMESH_TRY(const auto* table, context.readable_table(name.table));
@@ -308,7 +318,9 @@ result<change_page> row_history(const query_context& context, const row_name& na
   return collector.finish(next, earlier_key);
 }
 
-/// Pages do not end at changes that the reader may not see.
+/// If some changes are hidden or filtered out, we read on until the page is full and another
+/// match follows, or until `max_page_reads`. A page that ended at a hidden change would reveal
+/// that there is one.
 result<change_page> list_changes(const query_context& context, const change_query& query) {
   TALLYMESH_TRY(const auto* table, context.readable_table(query.table));
   if (query.field) {

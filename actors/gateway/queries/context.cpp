@@ -90,7 +90,8 @@ query_context::data_key_of(bytes_view ciphertext) const {
   const auto [known, is_new] =
       data_keys_.try_emplace(contracts::encryption::key_id_of(ciphertext));
   if (!is_new) return known->second;
-  // Otherwise a vote that makes the node of a guest a reader would disclose earlier values.
+  // A guest uses the keys of this node, but only those that were also given to its own party.
+  // Otherwise a vote that makes the guest's node a reader would disclose earlier values.
   const bool is_guest = reader.standing == contracts::standing::guest;
   if (is_guest) {
     const auto is_given = node::key_directory(node.ledger, *rules)
@@ -222,6 +223,8 @@ query_context::version_of(const contracts::contract& present, const digest& sour
   return made;
 }
 
+/// The digest of the version that was in force when this operation ran. A contract without a
+/// row in mesh.contracts at that time was as in the genesis file.
 result<digest> query_context::source_at(const std::string& name,
                                         const receipt& executed) const {
   const auto& states = *rules->find_table("mesh.contracts");

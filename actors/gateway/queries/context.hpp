@@ -1,5 +1,18 @@
 // One account's access to the ledger, under the contracts that were in force when the query
 // began. Belongs to one query and one thread.
+//
+// It does three things for every query. It keeps one set of rules, so that a contract that
+// changes meanwhile cannot give half a page other fields or rights. It answers the questions of
+// `rights` that need the ledger, such as who created a row. And it decrypts values and reports
+// to the audit trail whatever `rights` lets through.
+//
+// So rows that pass contracts::visible_rows count as read. A query that only needs to know
+// whether a row is visible uses `for_checks`, or the audit log would name rows and decryptions
+// that the reader never got.
+//
+// The overrides of row_origins cannot return errors. Where they read the past and the archive
+// fails, they throw request_failure, because "unknown" would hide a row and make the answer
+// silently incomplete.
 #pragma once
 
 #include "actors/gateway/backend/backend.hpp"
@@ -52,7 +65,7 @@ public:
   std::string cursor_at(bytes_view position, bytes_view binding) const;
   result<bytes> position_of(const std::optional<std::string>& cursor, bytes_view binding) const;
 
-  // They check no rights.
+  // The following functions check no rights.
   /// The row of the ledger as it was after the block at `height`, in the form of the version in
   /// force (contracts::row_conversion). Errors: those of table_store::row_at.
   result<storage::stored_row> row_at(const contracts::table& declared, bytes_view key,
@@ -64,8 +77,9 @@ public:
   /// The date before which the rows of the table retire (S42.2); empty if it has none.
   result<std::string> floor_of(const contracts::table& declared,
                                block_height height = UINT64_MAX) const;
-  /// Gives this form to the first of these rows, for a limited time. Returns their number.
-  /// Errors: damaged.
+  /// Converts rows to the form of the version in force, from the first one on. That runs code
+  /// of the contract, so it stops after the gas of one operation. Returns how many it has
+  /// converted; the caller must end its page there. Errors: damaged.
   template <class Row>
   result<std::size_t> convert_some(const contracts::table& declared, std::vector<Row>& rows,
                                    bytes Row::*key, block_height height = UINT64_MAX) const {

@@ -62,7 +62,8 @@ result<void> append_visible_delivery(const query_context& context,
 
 /// The number before the first open delivery, or the last number if none is open.
 result<std::int64_t> oldest_open(const query_context& context, const contracts::table& table) {
-  // First, or a delivery that is added between the two reads would be skipped.
+  // We read `last` first. In the other order, a delivery that is added between the two reads
+  // would be missing from the scan but counted in `last`, and the subscriber would skip it.
   TALLYMESH_TRY(const auto last, inbox_number(context, context.reader.party, "last"));
   TALLYMESH_TRY(const auto first,
                 scan_deliveries(context, table, by_state, {context.reader.party, "open"}, 1));
@@ -122,7 +123,8 @@ result<inbox_page> read_inbox(const query_context& context, const inbox_query& q
                 context.node.ledger.tables.rows(deliveries_table, start, max_at_once));
   inbox_page page{{}, after};
   std::size_t page_bytes = 0;
-  // One acknowledgement must cover the page, and the numbers have a gap after a recovery.
+  // One acknowledgement must cover the page, so its numbers span less than `max_at_once`. To
+  // count deliveries is not enough, because the numbers have a gap after a recovery.
   std::optional<std::int64_t> first;
   for (const auto& stored_delivery : rows) {
     auto delivery = contracts::stored_row(stored_delivery.row);

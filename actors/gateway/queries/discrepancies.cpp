@@ -19,7 +19,7 @@ namespace {
 namespace reconciliation = contracts::reconciliation;
 
 /// Reads one list for each state and side ("from" and "to"). A position is the number of the
-/// list, then the place in its index. Returns the next one; empty at the end.
+/// list, then the position in its index. Returns the next one; empty at the end.
 result<bytes> collect_discrepancies(std::vector<value_map>& out, const query_context& context,
                                     const contracts::table& table,
                                     const std::vector<std::string>& states, bytes_view position,
@@ -117,7 +117,8 @@ private:
     return row;
   }
 
-  /// The opener has written them, so they can be anything.
+  /// The values of this row that the opener of the discrepancy has attached, without the
+  /// `hidden` fields. The opener wrote the JSON itself, so we ignore whatever does not fit.
   result<value_map> attached_values(const bytes& key, const std::vector<std::string>& hidden) {
     const auto& table = *context_.rules->find_table(reconciliation::attachments_table);
     const value_list place{subject_.full_name, reconciliation::attached_row(key),

@@ -1,4 +1,9 @@
 // Executes operations on a snapshot of the ledger, and discards their changes.
+//
+// The real engine runs them, with an overlay that takes their writes. Its result tells
+// something about the stored row: "unchanged" confirms a guess of all its values. So an
+// operation is tried only if the account may read all that decides its result, and is "unknown"
+// otherwise.
 #include "actors/gateway/queries/queries.hpp"
 #include "actors/runtime/tables/ledger_tables.hpp"
 #include "contracts/execution/builtin_rows.hpp"
@@ -11,7 +16,8 @@ namespace tallymesh::gateway {
 
 namespace {
 
-/// Of all operations of a query. They hold a snapshot of the ledger meanwhile.
+/// The gas for all operations of a query. It limits how long they hold a snapshot of the
+/// ledger.
 constexpr std::uint64_t dry_run_gas = 20 * contracts::default_operation_gas;
 
 struct store_subject {
@@ -61,7 +67,8 @@ public:
   }
 
 private:
-  /// A node does not continue with tables that it cannot read.
+  /// Gets the errors of reads. As in the executor, a node does not continue with tables that it
+  /// cannot read.
   static void stop(const error&) { TALLYMESH_INVARIANT(!"the tables can be read"); }
 
   result<dry_run_effect> execute(contracts::transaction& tx, const operation& tried) {

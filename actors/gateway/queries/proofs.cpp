@@ -1,4 +1,9 @@
 // Proofs of operations and of changes (S38).
+//
+// A proof leads from an operation through the tree of its block and the log of all blocks to a
+// head that a quorum has signed. Each part of the tree is either shown or replaced by its
+// digest. So this file mainly chooses what the reader may see; messages/proofs builds the
+// proof.
 #include "actors/gateway/backend/executed_operations.hpp"
 #include "actors/gateway/queries/queries.hpp"
 #include "messages/proofs/proof_file.hpp"
@@ -12,9 +17,10 @@ namespace tallymesh::gateway {
 
 namespace {
 
-/// Further parts are withheld. With Base64 and handovers, it fits into max_proof_bytes.
+/// A proof shows this much, and withholds further parts. With Base64 and handovers, it then
+/// fits into max_proof_bytes.
 constexpr std::size_t max_disclosed_bytes = std::size_t{24} << 20;
-/// A deferred operation is in a batch of an earlier block.
+/// More than one block has, because a deferred operation is in a batch of an earlier block.
 constexpr std::size_t max_searched_batch_bytes = 4 * limits::max_block_payload_bytes;
 
 /// Errors: unavailable.
@@ -69,7 +75,8 @@ public:
         context_.note_row(*context_.rules->find_table(each.table), each.key);
       }
     }
-    // The batch can still have the arguments, and the gas depends on their length.
+    // After an erasure, we show neither request nor details. The batch can still have the
+    // erased arguments, and the gas depends on their length.
     if (is_erased) return disclosed;
     const auto* request = result.seq > 0 ? operations_.find(result) : nullptr; // 0: a recovery
     if (request == nullptr || request->erased) return disclosed;

@@ -167,6 +167,10 @@ result<row_form> table_versions::form_at(block_height height) {
   return form;
 }
 
+/// Usually both rows have the form of the version that was in force. But a new version converts
+/// the rows in steps, over several blocks. So `before` still has the form of the previous
+/// version in two cases: the change is such a step, or it is a write to a row that no step has
+/// reached yet.
 result<std::pair<row_form, row_form>> table_versions::forms_of(const change& changed,
                                                                block_height height) {
   TALLYMESH_TRY(auto after, index_before({height, changed.position}));
@@ -177,7 +181,8 @@ result<std::pair<row_form, row_form>> table_versions::forms_of(const change& cha
     after = static_cast<std::size_t>(own - versions_.begin());
     is_converted = true;
   } else if (changed.before && after < versions_.size()) {
-    // This write can have reached the row before the steps.
+    // The row is unconverted if it was last written before the switch, and the steps had not
+    // ended.
     TALLYMESH_TRY(const auto conversion, conversion_of(after, height));
     is_converted =
         conversion && changed.previous < conversion->since && height <= conversion->until;

@@ -1,6 +1,15 @@
 // Tells which version of its contract the past rows of a table belong to, and how its fields
 // differ from the present ones. It uses only declarations, so it reveals nothing about a row.
 // One query; one thread.
+//
+// Histories and events show rows as they were stored. Suppose that version 1 kept a weight in
+// grams, and version 2 migrates it to kilograms. A client that reads an old change by the
+// present declaration would be wrong by a factor of 1000. So such a row comes with a form,
+// which names the fields that had another type or meaning.
+//
+// The versions come from the history of the contract's row in mesh.contracts. We read it
+// backwards and only as far as a question needs, because old blocks may be in the archive.
+// Index 0 is the newest version, and a higher index an older one.
 #pragma once
 
 #include "actors/gateway/queries/context.hpp"
@@ -29,7 +38,9 @@ public:
 private:
   using moment = std::pair<block_height, std::uint32_t>; ///< a height and a position
   struct version {
-    /// Of the oldest known one, only an upper bound. So a change needs no older block.
+    /// When it came into force. For the oldest version in `versions_`, this is only an upper
+    /// bound: the last change of its row, which may have been a freeze. The bound is enough to
+    /// place all later changes, so these need no older block.
     moment since;
     digest source;
     std::string proposal;

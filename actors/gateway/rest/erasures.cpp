@@ -103,7 +103,8 @@ public:
 private:
   static constexpr std::size_t max_bytes = std::size_t{48} << 20;
 
-  /// The chain takes any signature, and one that does not match would void the certificate.
+  /// The chain stores an attestation without checking its signature, but one wrong signature
+  /// would void the whole certificate. So we verify each, and leave out those that fail.
   bool is_valid(const value_map& attestation, const erasure& order,
                 tallymesh::erasure_place place, const digest& list_id) const {
     const auto& list = lists_.at(list_id);

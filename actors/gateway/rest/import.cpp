@@ -1,5 +1,10 @@
 // Imports: any number of operations, executed in order while they arrive. An import submits its
 // lines in slices, each when the one before is final.
+//
+// With two slices in flight, the mempool could refuse the first as busy and accept the second,
+// and a later line would overtake an earlier one. For the same reason, a slice is ordered:
+// after a temporary refusal, the mempool refuses the rest of it. The import then ends, and
+// tells the client from which line on to send again.
 #include "actors/gateway/rest/forms.hpp"
 
 namespace tallymesh::gateway::rest {

@@ -68,6 +68,9 @@ value_map reported_values(const contracts::table& table, const boost::json::valu
   return values;
 }
 
+/// An entry of a report quotes a row of the organisation's database, and the node keeps it to
+/// show it to administrators. It must not bring back what the chain has erased. So the entry
+/// loses all its values if the row was erased, and those of the anonymised fields otherwise.
 result<node::sync_state::stuck_entry> stuck_entry_of(const query_context& context,
                                                      const api::sync_entry& reported) {
   node::sync_state::stuck_entry entry{.number = reported.number,

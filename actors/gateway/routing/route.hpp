@@ -72,7 +72,9 @@ using body_handler = result<Body>(const call&, Request);
 template <class Body = response>
 using async_handler = result<void>(const call_ptr&, const callback<Body>&);
 
-/// A handler, and the schemas that follow from its types.
+/// A handler, and the schemas that follow from its types. The constructors bring each kind of
+/// handler above into the form of `async_handler<>`, and note its structs for /v1/openapi.json.
+/// So the document cannot differ from what the handler takes and returns.
 class route_handler : public std::function<async_handler<>> {
 public:
   template <std::invocable<const call_ptr&, const responder&> Handler>
@@ -88,7 +90,8 @@ public:
         }),
         response_schema(schema_of<Body>()) {}
 
-  /// An error goes through the callback, or else that would report that it was dropped.
+  /// If the handler returns an error, we pass it to `typed`. Otherwise that callback would be
+  /// destroyed unused, and the client would be told that a part of the node has stopped.
   template <class Body>
   requires(!std::same_as<Body, response>) route_handler(async_handler<Body>* handler)
       : function([handler](const call_ptr& handled, const responder& respond) {

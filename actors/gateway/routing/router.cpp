@@ -111,7 +111,7 @@ route_match match_route(const std::vector<route>& routes, std::string_view metho
     (allowed += allowed.empty() ? "" : ", ") +=
         candidate.method == "GET" ? "GET, HEAD" : candidate.method;
   }
-  if (allowed.empty()) // clients take not_found for the absence of what they have asked for
+  if (allowed.empty()) // its own reason, or a client would take it for a missing row
     return {nullptr, error{errc::not_found,
                            "unknown path; see /v1/openapi.json. A proxy must pass paths on "
                            "without decoding them",

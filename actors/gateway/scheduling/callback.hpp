@@ -1,6 +1,10 @@
 // Receives the result of asynchronous work exactly once. If the work is dropped, for example
 // with an actor that was killed, the receiver gets an error, so no client waits forever. Copies
 // share the receiver; any thread.
+//
+// A request passes through several queues and mailboxes, and each can lose it. For example,
+// `submissions` fails while a client is in its mailbox, and CAF destroys the message. No code
+// runs that knows of this request. So the destructor of the last copy reports the error.
 #pragma once
 
 #include "messages/base/result.hpp"

@@ -1,6 +1,10 @@
 // A limited resource that accounts share, such as memory. An account may hold as much as is
 // still free: one alone gets half of it, the next half of the rest. Enough accounts can use it
 // up, so a small amount can be guaranteed to each. Any thread; must outlive its shares.
+//
+// With a plain limit, one account that uploads slowly could hold all memory for request bodies,
+// and every other account would be refused. A fixed limit for each account would have to be
+// small, because the number of accounts is unknown. This rule needs no such number.
 #pragma once
 
 #include <algorithm>

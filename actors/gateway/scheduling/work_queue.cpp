@@ -31,7 +31,9 @@ void work_queue::wake_if_needed(std::unique_lock<std::mutex>& lock) {
   wake_worker_(worker);
 }
 
-/// An account may run as many tasks as there are free workers, so that one is left for others.
+/// The first line that may start a task. An account may start one only while it runs fewer
+/// tasks than there are free workers. Of three workers it gets two, and the third is left for
+/// others.
 std::list<work_queue::line>::iterator work_queue::next_line() {
   return std::ranges::find_if(lines_, [&](const line& each) {
     return !each.waiting.empty() && each.running < not_running_;
@@ -52,7 +54,7 @@ bool work_queue::run_next(unsigned worker) {
   ++served->running;
   --waiting_;
   --not_running_;
-  wake_if_needed(lock); // this task may take long
+  wake_if_needed(lock); // for the next task, since this one may take long
   try {
     std::exchange(task, nullptr)();
   } catch (...) {

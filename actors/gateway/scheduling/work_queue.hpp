@@ -1,5 +1,15 @@
 // The tasks that wait for the workers of one workload. Accounts take turns, and none can use
 // all workers. Bounded. The queue outlives its workers, so a restart loses no task. Any thread.
+//
+// In a single queue, an account that sends thirty scans would delay the one scan of another
+// account by all thirty. So each account has its own line, and the line that was served goes to
+// the end. Turns alone are not enough, because a running task cannot be interrupted;
+// `next_line` also keeps a worker free.
+//
+// Workers fetch their tasks, and a message only tells them to ask. A worker is running a task,
+// or is in `idle_`, or has been woken and will call `run_next`. A worker that ends may just
+// have been woken for a task, so `remove_worker` wakes another one. A line exists as long as
+// one of its tasks runs, so `run_next` can keep its iterator without the lock.
 #pragma once
 
 #include <deque>

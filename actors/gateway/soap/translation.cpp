@@ -13,8 +13,8 @@ namespace {
 using contracts::field_kind;
 using contracts::make_refusal;
 
-/// Longer values cannot be an operation. A short message could refer to a long value many
-/// times.
+/// In rpc/encoded, a short message can refer to one long value many times, and so expand to any
+/// size. We stop at a size that no valid operation can have.
 constexpr std::size_t max_value_bytes = 6 * limits::max_operation_bytes;
 constexpr std::size_t max_selecting_fields = 32;
 
@@ -155,7 +155,10 @@ private:
     return fields;
   }
 
-  /// Adds `expect`. Returns the number of the elements that say it.
+  /// Turns the element expect or expect_row into the argument `expect`. Returns the number of
+  /// these elements, so that the caller can refuse unknown ones. `key_is_beside`: the fields of
+  /// the key are their siblings, as in a delete, and a field of the table takes such a name for
+  /// itself.
   result<std::size_t> add_expect(const contracts::table& table, bool key_is_beside,
                                  value_map& arguments) const {
     std::size_t count = 0;

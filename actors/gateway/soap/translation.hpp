@@ -15,8 +15,8 @@ using translation = std::variant<contracts::unchecked_operation, row_name, row_q
 /// the element for itself.
 inline constexpr std::array<std::string_view, 2> freshness_elements{"consistency",
                                                                     "min_height"};
-/// Old values of fields; "absent" or "present"; and whether a list has the last changes. The
-/// same holds for these.
+/// The elements for the old values of fields; for "absent" or "present"; and for whether a list
+/// has the last changes, and descends. Here, too, a field takes its name for itself.
 inline constexpr std::string_view expect_element = "expect", expect_row_element = "expect_row",
                                   last_change_element = "last_change",
                                   descending_element = "descending";

@@ -25,7 +25,8 @@ static digest secret_of(const webhook_key& x) {
   return hash(digest_kind::record, {as_bytes("webhook secret"), x.signer->seed()});
 }
 
-/// v1 is the only one that the standard's libraries verify.
+/// Both signatures of the standard: v1a (Ed25519), and v1 (HMAC), because the standard's
+/// libraries verify only that one.
 static std::string signatures_by(const webhook_key& key, bytes_view text) {
   std::array<std::uint8_t, crypto_auth_hmacsha256_BYTES> mac;
   crypto_auth_hmacsha256(mac.data(), text.data(), text.size(), secret_of(key).raw.data());

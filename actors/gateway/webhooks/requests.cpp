@@ -117,7 +117,7 @@ result<webhook_status> webhooks::perform(const replay_webhook& request) {
                           + "; only this account can continue the webhook. Remove it, and add "
                             "your own after event "
                           + changed.at.to_text(node_.recoveries));
-  if (const auto& first = request.first) // the place before it
+  if (const auto& first = request.first) // `at` is the position before it
     changed.at = {std::max<block_height>(first->height, 1), std::max(first->number, 1u) - 1};
   changed.retries = {};
   changed.disabled.clear();

@@ -17,7 +17,8 @@ using net::ip::tcp;
 constexpr std::chrono::seconds time_limit{15}; ///< to connect, and again for the answer
 /// Only the status counts. The body is read just to keep the connection.
 constexpr std::chrono::milliseconds body_time_limit{100};
-/// Firewalls forget idle connections without a word.
+/// A connection that was idle for longer is not reused. Firewalls drop idle connections
+/// silently, and we would notice that only at the time limit.
 constexpr std::chrono::seconds max_idle{5};
 constexpr std::size_t max_answer_bytes = 64 * 1024;
 
@@ -71,6 +72,8 @@ void webhook_sender::state::look_up() {
     return net::post(*io.lock(), [self = shared_from_this(), address] {
       self->connect(endpoints{{address, self->to.address.port}});
     });
+  // The worker's callback holds only weak pointers, because the actor can end before the name
+  // server answers. This wait never expires; it lets `io` own us until then.
   lookup_timer.expires_at(net::steady_timer::time_point::max());
   lookup_timer.async_wait([self = shared_from_this()](error_code) {});
   const callback<endpoints> resolved = [loop = io,

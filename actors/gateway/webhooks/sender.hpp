@@ -1,5 +1,13 @@
 // Sends messages to the target of one webhook, one at a time, over a connection that stays open
 // between them. Never blocks. For the thread that runs `io`.
+//
+// A message needs up to three steps: look up the host, connect, and exchange request and
+// response. The second step checks each address with why_refused, and connects to exactly those
+// that pass. To check the name only when the webhook is added would not be enough: its owner
+// could later point it to 127.0.0.1 (DNS rebinding).
+//
+// A target can close a connection just when we reuse it. That is no failure of the target, so
+// the message is sent once more over a new connection.
 #pragma once
 
 #include "actors/gateway/api/node_api.hpp"

@@ -80,7 +80,8 @@ void webhooks::advance(const entry_ptr& hook) {
   is_ready ? send(hook) : read(hook);
 }
 
-/// Any thread.
+/// Reads the events behind `hook.at` with the rights of its account, and logs this read. It
+/// uses no member, so a worker can call it.
 webhooks::reading webhooks::read_events(const node_api& api, const webhook& hook) {
   reading out{.to = hook.at, .rules = api.node.rules()};
   const auto erased_through = api.node.ledger.erasures.unreadable_through();
@@ -100,6 +101,8 @@ webhooks::reading webhooks::read_events(const node_api& api, const webhook& hook
   return out;
 }
 
+/// Reads on this thread, unless the blocks are in a bucket. This thread serves all webhooks and
+/// must not wait for one, so a worker then repeats the read.
 void webhooks::read(const entry_ptr& hook) {
   auto found = read_events(api_, hook->kept);
   if (found.events || !storage::would_wait(found.events.error()))

@@ -9,7 +9,8 @@ using configs::xml::exchange;
 using configs::xml::verdict;
 using configs::xml::verdict_of;
 
-/// As `senders` of a mapping has it. Any party can add an account with a name that it lists.
+/// The name to compare with `senders` of a mapping. Only accounts of the node's own party go
+/// without their party, because any other party could add an account with a listed name.
 static std::string sender_name(const principal& sender) {
   return sender.standing == contracts::standing::own ? sender.name : sender.full_name();
 }

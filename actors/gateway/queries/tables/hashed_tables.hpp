@@ -1,5 +1,10 @@
 // The fingerprints of tables that clients are comparing, so that only their first question
 // reads all rows. Any thread.
+//
+// A comparison takes several questions about the same table at the same height. The table is
+// kept as a fingerprint for each row, and as the keys at which its parts begin. So a later
+// question needs no row for its sketch, and reads only the parts with rows that it asks for.
+// This is only a cache: without an entry, the question reads the table again.
 #pragma once
 
 #include "contracts/comparison/comparison.hpp"

@@ -15,6 +15,7 @@ result<std::optional<contracts::key_range>>
 row_scan::next_range(const storage::walk_range& rest) const {
   const auto start = rest.from, end = rest.to;
   std::optional<contracts::key_range> range;
+  // We begin at the first key that the table has or has had, and so skip the ranges before it.
   TALLYMESH_CHECK(ledger_.tables.walk_rows(table_, rest, [&](bytes_view key, const auto&) {
     range = rest.descending ? ranges_->range_until(key) : ranges_->range_from(key);
     return false;
@@ -54,6 +55,9 @@ result<storage::row_page> row_scan::read(bytes_view after, std::size_t max_bytes
   return page;
 }
 
+/// Reads one of the reader's ranges after the other. [start, end) is what remains, and shrinks
+/// from the side at which the scan begins. Each search for a range counts towards `max_bytes`,
+/// so that many empty ranges also end the page.
 result<storage::row_page> row_scan::read_stored(bytes_view after, std::size_t max_bytes,
                                                 const storage::walk_range& within,
                                                 std::size_t limit) const {

@@ -1,5 +1,10 @@
 // Reads the rows of a table in key order, and skips the keys that the reader may not see. So
 // the time of a scan depends on the reader's own rows. Belongs to one query and one thread.
+//
+// If the rights follow from the key, the reader's rows form ranges of keys, and the scan jumps
+// from one to the next. Otherwise a party with ten rows in a table of millions would page
+// through all of them. If the rights depend on the author of a row, any key can be visible. The
+// scan then returns all rows, and `is_exact` is false.
 #pragma once
 
 #include "actors/gateway/queries/context.hpp"

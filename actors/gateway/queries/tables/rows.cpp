@@ -67,7 +67,8 @@ void note_conditions(const query_context& context, const contracts::table& table
       context.reader.trail->select(condition.field + relations[static_cast<int>(condition.is)]);
 }
 
-/// Depends only on the key, so it does not reveal whether there was a row.
+/// The error for a row that is absent or hidden. Its hint about retired rows depends only on
+/// the key, so it does not reveal whether there was a row.
 error missing_row(const query_context& context, const contracts::table& table, bytes_view key,
                   block_height height) {
   auto missing = no_such_row(table);
@@ -125,8 +126,9 @@ result<visible_row> get_row(const query_context& context, const row_name& name,
                      std::move(anonymised)};
 }
 
-/// Pages do not end at other authors' rows, because that would reveal how many there are and
-/// how their values are ordered.
+/// If the scan also returns rows of other authors, we read on until the page is full and
+/// another visible row follows, or until `max_page_reads`. A page that ended at a hidden row
+/// would reveal how many there are and how their values are ordered.
 result<row_page> list_rows(const query_context& context, const row_query& query) {
   TALLYMESH_TRY(const auto* table, context.readable_table(query.table));
   note_conditions(context, *table, query);
@@ -135,7 +137,8 @@ result<row_page> list_rows(const query_context& context, const row_query& query)
   selected.is_descending = query.is_descending;
   const auto list =
       selected.index ? "index " + std::to_string(table->slot(*selected.index)) : "rows";
-  // With another range, a cursor could be compared with guesses of the key in it.
+  // A cursor can hold a hidden key. If it were valid for other ranges, the reader could find
+  // this key by bisection. So it is bound to this range.
   const auto binding =
       context.cursor_binding(*table, query.is_descending ? list + " descending" : list,
                              hash(digest_kind::request, {selected.from, selected.to}).raw);

@@ -42,8 +42,9 @@ private:
   using conditions = std::vector<condition>;
   using key_texts = std::vector<std::string>;
 
-  /// The text as the first values of a key. An account need not type the first one if party_in
-  /// gives it its rows.
+  /// The ways to read the text as the first values of a key. If the first field of the key
+  /// names the owner of a row (party_in), a user who searches for its own rows need not type
+  /// it. So we also try the text with each of the reader's own values in front.
   std::vector<key_texts> readings_for(const contracts::table& table) const {
     constexpr std::size_t max_readings = 32;
     if (table.key.size() == 1) return {{text_}};

@@ -115,8 +115,9 @@ result<selection> select_by(const contracts::table& table, const typed_condition
   return out;
 }
 
-/// Rows that are skipped decide whether a page has a successor, and how long it takes. So
-/// bounds and indexes could be used to search for their values.
+/// Chooses the key or an index, and refuses conditions that would leak. Rows that are skipped
+/// decide whether a page has a successor, and how long it takes. So a reader that could set
+/// bounds on rows or fields that it may not see could find their values by bisection.
 result<selection> select_visible(const contracts::read_rights& rights,
                                  const contracts::table& table,
                                  const typed_conditions& conditions, bool is_in_past) {
@@ -176,7 +177,8 @@ result<selection> select_rows(const contracts::read_rights& rights,
   const auto selected = select_visible(rights, table, conditions, query.height.has_value());
   if (selected || rights.may_read_all(table) || rights.depends_on_author(table))
     return selected;
-  // All visible rows have the same owner, so the condition goes without saying.
+  // The reader sees only some rows, and an index needs a condition on their owner. If all these
+  // rows have the same owner, we add this condition and try again.
   const auto own = own_rows_of(table, table.readers, rights.reader.actor());
   if (own.size() != 1) return selected;
   const auto& [name, owner] = own.front().front();
