@@ -27,7 +27,8 @@ result<database_ptr> open_database() {
   return database;
 }
 
-/// The translator writes nothing else. This holds even if it has a bug.
+/// SQLite's authorizer. The translator writes only SELECTs, and this refuses all else even if
+/// the translator has a bug.
 int allow_only_select(void*, int action, const char*, const char* function, const char*,
                       const char*) {
   const bool is_allowed =
@@ -40,8 +41,9 @@ int check_interrupt(void* context) {
   return static_cast<read_context*>(context)->is_interrupted;
 }
 
-/// Later reads wait for this height, and need no quorum. It asks a public table, so that the
-/// audit log names no row that the query does not need.
+/// Returns the height of the query, and lets later reads wait for it, so that they need no
+/// quorum. It gets the height from a public table, so that the audit log names no row that the
+/// query does not need.
 result<block_height> fix_height(client::connection& client,
                                 std::optional<block_height> wanted) {
   TALLYMESH_TRY(const auto page,
@@ -160,7 +162,8 @@ result<query_result> run_query(client::connection& client, std::string_view quer
   sqlite3_progress_handler(state.database, instructions_between_checks, check_interrupt,
                            &context);
   TALLYMESH_TRY(const auto statement, prepare(state, translated));
-  // Only now is it certain that no name is a value in the wrong quotes.
+  // The audit log gets the query without its values. A value in double quotes looks like a
+  // name, and would stay. So we send the text only now that SQLite has resolved all names.
   client.state_purpose(purpose, without_values(query));
   TALLYMESH_CHECK(execute(state, translated, statement.get(), answer));
   answer.rows_read = context.rows;

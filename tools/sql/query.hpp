@@ -1,5 +1,9 @@
 // Runs one SELECT on the tables of a node, in a SQLite database in memory that exists only for
 // this query. Main thread.
+//
+// The query is translated (language/), and each table that it names becomes a virtual table
+// (tables/). All are read at one height, which is fixed before the first row is read. Otherwise
+// a join could see an order from before a block and its payment from after it.
 #pragma once
 
 #include "tools/client/connection.hpp"

@@ -105,7 +105,9 @@ expression translator::product() {
   return arithmetic({"*", "/", "%"}, &translator::signed_operand);
 }
 
-/// One call for all operands, because SQLite limits how deeply calls are nested.
+/// Translates a + b - c into one call for all operands, because SQLite limits how deeply calls
+/// are nested. The first argument has a symbol for each step; '>' and '<' add and subtract an
+/// interval.
 expression translator::arithmetic(std::initializer_list<std::string_view> symbols,
                                   expression (translator::*operand)()) {
   auto first = (this->*operand)();
@@ -151,6 +153,8 @@ expression translator::primary() {
   return input_.accept("cast") ? cast() : call();
 }
 
+/// A subquery that is used as a value goes through the aggregate only_row, which fails if there
+/// are several rows. SQLite would silently take the first one.
 expression translator::parenthesized() {
   if (starts_select(1))
     return {"(WITH subquery(value) AS " + parenthesized_select()

@@ -185,6 +185,8 @@ std::string translator::chain_table(bool is_history) {
   return quoted_name(reference.name()) + alias(name);
 }
 
+/// In GROUP BY 2 and ORDER BY 2, the number is the position of a column. It must stay in the
+/// text, because as a parameter it would be a constant.
 std::string translator::grouping_term() {
   const auto term = any_expression();
   if (term.type != expression::form::integer) return term.value();

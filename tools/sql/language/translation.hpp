@@ -1,6 +1,11 @@
 // Translates a SELECT into one that SQLite computes exactly: literals become parameters,
 // operators become the functions of values/functions.hpp, and each comparison gets their
 // collation. What the translator does not know is refused. Any thread.
+//
+// For example, `price * 2 > 10` becomes roughly `arithmetic('*', price, ?1) COLLATE exact >
+// ?2`. Left to itself, SQLite would compute in floating point, where 0.1 + 0.2 is not 0.3. It
+// would also read our encoded values as the number 0 without any error, which is why nothing
+// may pass untranslated.
 #pragma once
 
 #include "tools/sql/values/datum.hpp"

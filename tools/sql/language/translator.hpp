@@ -1,6 +1,11 @@
 // The recursive descent parser behind `translate`. Each method reads one rule of the grammar
 // and returns its translation. select.cpp has the clauses, expression.cpp the operators, and
 // calls.cpp the functions. All throw syntax_error. Any thread.
+//
+// The translated SQL has two kinds of values: ours (datum.hpp), and SQLite's own, which it
+// needs in WHERE, LIMIT and its text functions. An `expression` knows which kind it gives. A
+// rule never pastes an operand as it is, but asks for the kind that it needs, and gets a
+// conversion where the two differ.
 #pragma once
 
 #include "tools/sql/language/tokens.hpp"

@@ -218,6 +218,7 @@ result<std::optional<row_block>> table_reader::read_selection(const selection& s
   }
   TALLYMESH_TRY(const auto entries, list_rows(selected.query, !selected.uses_index));
   if (!entries) return std::optional<row_block>();
+  // This must follow the index read, so that it also covers changes during that read.
   TALLYMESH_TRY(const auto changed,
                 selected.uses_index ? keys_changed_since() : std::optional(changed_keys()));
   if (!changed || changed->size() * request_cost > budget()) return std::optional<row_block>();
@@ -274,6 +275,9 @@ result<void> table_reader::read_row(const client::row_key& key, row_block& rows)
   return {};
 }
 
+/// Appends the changes up to the height of the query. _version numbers the changes of each key
+/// from 1, oldest first, but the node lists the newest first. So we note for each change how
+/// many newer ones its key has, and subtract that from the key's total at the end.
 result<void> table_reader::read_history(const client::row_key& key, row_block& rows) {
   const auto first = rows.size();
   std::vector<const std::int64_t*> totals; // of the key of each appended change
@@ -291,7 +295,7 @@ result<void> table_reader::read_history(const client::row_key& key, row_block& r
     }
     cursor = page.next.value_or("");
   } while (!cursor.empty());
-  // The newest change comes first, so the versions are known only now.
+  // Only now are the totals known.
   const auto version_slot = slot_of(schema_.identity.front());
   for (std::size_t i = 0; i < newer.size(); ++i)
     rows[first + i * width() + version_slot] =

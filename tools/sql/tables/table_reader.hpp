@@ -2,6 +2,16 @@
 // only the columns that the query uses. Main thread.
 //
 // Errors of all reads: those of client::connection; refused if the user interrupts the query.
+//
+// There are two ways to read. `scan` gets the whole table in large pages. `select` asks for the
+// rows of one condition, which is far cheaper once, but not for each row of a join. We cannot
+// know how often SQLite will ask. So `cost_` counts what the requests have cost, and `select`
+// declines when that reaches the cost of a scan. The caller then scans. So requests never waste
+// much more than a scan costs.
+//
+// The node's indexes hold only the present. If a row had city = 'A' at our height and was
+// changed to 'B' since, the index no longer lists it under 'A'. So `read_selection` also asks
+// which rows have changed since the height, and reads these by their key.
 #pragma once
 
 #include "tools/sql/tables/selection.hpp"
@@ -33,7 +43,7 @@ public:
   /// Before the first read.
   void use_column(std::size_t column);
   std::size_t width() const { return used_.size(); }
-  /// The place of a used column in a row.
+  /// The position of a used column in a row.
   std::size_t slot_of(std::size_t column) const;
 
   struct scan_position {

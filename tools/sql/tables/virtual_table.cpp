@@ -68,7 +68,9 @@ const row_numbers& virtual_table::order_by(const column_numbers& columns) {
   return rows;
 }
 
-/// Uses all equalities, and the bounds of one more column.
+/// Sorts the copy by the columns of all equalities and by one more column that has a bound. The
+/// rows that satisfy these conditions are then adjacent, and each condition narrows the span by
+/// two binary searches.
 std::span<const std::size_t>
 virtual_table::search_copy(const std::vector<condition>& conditions) {
   column_numbers columns;
@@ -190,13 +192,17 @@ usable_condition(const table_schema& schema,
       std::ranges::find(relations, constraint.op, &std::pair<int, relation>::first);
   if (!constraint.usable || constraint.iColumn < 0 || known == std::end(relations))
     return std::nullopt;
-  // SQLite must ask for these values itself, so that an unreadable one fails the query.
+  // If we applied a condition to a hidden or encrypted value, its row would silently be
+  // missing. So SQLite must ask for these values itself, and an unreadable one fails the query.
   const auto& column = schema.columns[constraint.iColumn];
   if (column.readable_in != visibility::all_rows || column.field.is_encrypted)
     return std::nullopt;
   return condition{static_cast<std::size_t>(constraint.iColumn), known->second};
 }
 
+/// SQLite calls this for each way to use the table that it considers, and says which conditions
+/// it would have values for. We keep these conditions under a number, which `start_search` gets
+/// back with the values. Only here do we learn which columns the query uses.
 int choose_plan(sqlite3_vtab* base, sqlite3_index_info* plan) {
   auto& table = *static_cast<virtual_table*>(base);
   const auto& schema = table.reader.schema();

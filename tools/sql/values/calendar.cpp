@@ -42,13 +42,17 @@ moment time_at(time_point utc) {
   return {kind::time, utc + offset, offset};
 }
 
-/// As in PostgreSQL: a time that the clocks skip moves forward with them, and of a time that
-/// they repeat, the second one counts. No zone changes its clocks twice in two days.
+/// The time at which the clocks of the zone show `clock`. Around a change of the clocks, there
+/// can be none or two. As in PostgreSQL, a time that the clocks skip moves forward with them,
+/// and of a time that they repeat, the second one counts. So we try the offset of a day later,
+/// and else take that of a day earlier. No zone changes its clocks twice in two days.
 moment time_showing(time_point clock) {
   const auto later = time_at(clock - offset_at(clock + chrono::days(1)));
   return later.clock == clock ? later : time_at(clock - offset_at(clock - chrono::days(1)));
 }
 
+/// The start of the day in the zone. If the clocks show midnight twice, it is the first time,
+/// unlike in `time_showing`. If they skip midnight, it is the end of the gap.
 moment first_moment_of(chrono::sys_days day) {
   auto first = time_at(day - offset_at(day - chrono::days(1)));
   if (first.clock == day) return first;
@@ -135,6 +139,9 @@ chrono::sys_days months_later(chrono::year_month_day date, std::int64_t count) {
   return later.ok() ? chrono::sys_days(later) : later.year() / later.month() / chrono::last;
 }
 
+/// For a time in the zone, hours and shorter units count as elapsed time, but days and months
+/// move the calendar. So where the clocks change, "+1 day" keeps the time of day and "+24
+/// hours" does not.
 moment shifted(const moment& start, interval distance) {
   if (distance.type == interval::unit::microseconds) {
     const auto end = start.utc() + chrono::microseconds(distance.count);

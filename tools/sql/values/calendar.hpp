@@ -25,7 +25,7 @@ struct interval {
 /// Whether the text names a day without a time: "2026-11-05", "20261105", "2026/11/5".
 bool is_day_text(std::string_view text);
 
-/// Microseconds since 1970. A day stands for its first moment, which is not always midnight.
+/// Microseconds since 1970. A day stands for its start, which is not always midnight.
 result<std::int64_t> instant_of(datum_view value);
 
 /// `value + distance`. The type stays, except that a date plus hours is a time.

@@ -43,7 +43,9 @@ bool is_written_as(kind type, datum_view other) {
   return type == kind::bytes && other.find_first_not_of("0123456789abcdef") == other.npos;
 }
 
-/// Texts of tables are no times: SQLite would search them in the order of texts.
+/// Whether the value can be compared as a time. A text from a table cannot, unless it is
+/// exactly a date: SQLite sorts and searches such texts in the order of texts, which can differ
+/// from their order as times.
 bool is_moment(datum_view value) {
   const auto type = kind_of(value);
   return type == kind::time || type == kind::local_time || type == kind::date

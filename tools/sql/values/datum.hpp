@@ -57,7 +57,7 @@ std::string to_text(datum_view value);
 std::string describe(datum_view value);
 
 /// A time, a date or a text as a time in UTC. Without an offset, it is read in the zone of the
-/// command. A date stands for its first moment. Errors: malformed.
+/// command. A date stands for its start. Errors: malformed.
 result<std::string> utc_text(datum_view value);
 
 /// The same as `to_text`, but a time is in UTC.
@@ -66,8 +66,9 @@ std::string json_text(datum_view value);
 /// A date, or a time without an offset, as a local_time has it. Errors: malformed.
 result<std::string> local_text(datum_view value);
 
-/// Less than, equal to or greater than 0. Texts are ordered by their bytes. Errors: malformed,
-/// if the types cannot be compared.
+/// Less than, equal to or greater than 0. Numbers are ordered by value, whatever their type and
+/// scale, and texts by their bytes. A date or time can also be compared with a literal such as
+/// '2026-11-05 08:30'. Errors: malformed, if the types cannot be compared.
 result<int> compare(datum_view left, datum_view right);
 
 } // namespace tallymesh::tally::sql

@@ -242,7 +242,9 @@ int collate(void* state, int left_size, const void* left, int right_size, const 
 
 // --- Aggregates
 
-/// SQLite gives each group this many bytes of zeros, aligned to only 8.
+/// The state of sum() and avg(). SQLite gives each group this many bytes of zeros, and runs no
+/// constructor or destructor. It aligns them to only 8, while int128 needs 16, so the struct is
+/// packed.
 struct [[gnu::packed]] running_sum {
   int128 units;
   int scale;

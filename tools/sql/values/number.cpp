@@ -58,7 +58,9 @@ wide_units units_at(number exact, int scale) {
   return exact.units * pow(wide_units(10), static_cast<unsigned>(scale - exact.scale));
 }
 
-/// Drops as few decimals as it must. Nothing if fewer digits remain than a quotient has.
+/// Rounds a result that is too long for a `number`, and drops as few decimals as it must.
+/// Nothing if digits before the point would be lost, or if fewer digits remain than a quotient
+/// has.
 std::optional<number> shortened(const wide_units& units, int scale) {
   const wide_units magnitude = abs(units);
   int dropped = std::max(scale - number::max_scale, 0);
@@ -148,6 +150,9 @@ std::optional<number> multiply(number left, number right) {
   return shortened(wide_units(left.units) * right.units, scale);
 }
 
+/// A long division. It appends digits until the quotient has at least the scale of `left`, and
+/// either ends or has `quotient_digits` significant digits, as far as 38 digits allow. The last
+/// one is rounded half away from zero.
 std::optional<number> divide(number left, number right) {
   const auto dividend = magnitude_of(left.units), divisor = magnitude_of(right.units);
   auto units = dividend / divisor, rest = dividend % divisor;

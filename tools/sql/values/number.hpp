@@ -1,6 +1,10 @@
 // Exact numbers of up to 38 digits. A result that does not fit is returned as nothing, unless
 // an operand stems from a rounded quotient: then it loses its last decimals. Value type and
 // pure functions; any thread.
+//
+// The exception for quotients has this reason: 1/3 has 20 digits, so (1/3) * (1/3) would
+// already need 40. An error would be of no use there, since the value is not exact anyway. A
+// sum or product of exact numbers is never rounded.
 #pragma once
 
 #include <optional>
