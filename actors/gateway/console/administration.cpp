@@ -10,8 +10,8 @@ namespace tallymesh::gateway::console {
 
 namespace {
 
-error refused(const std::string& what) {
-  return {errc::forbidden, "a session cannot " + what + "; send a bearer token"};
+error refused(const std::string& action) {
+  return {errc::forbidden, "a session cannot " + action + "; send a bearer token"};
 }
 
 std::string name_in(const value_map& arguments) {
@@ -27,8 +27,8 @@ result<void> check_account(const query_context& context, const value_map& argume
     if (std::ranges::count(allowed, std::string_view(each.first)) == 0)
       return refused("set `" + each.first + "` of an account");
   for (const auto* name : {"scopes", "grant_scopes"})
-    if (const auto* given = find(arguments, name); given && given->as<value_list>())
-      for (const auto& each : *given->as<value_list>())
+    if (const auto* scopes = find(arguments, name); scopes && scopes->as<value_list>())
+      for (const auto& each : *scopes->as<value_list>())
         if (const auto granted = contracts::account_scope::from_text(each.to_text());
             granted && granted->kind >= contracts::permission::settle)
           return refused("grant the scope " + granted->to_text());

@@ -89,9 +89,9 @@ error too_many_sessions() {
 
 backend with_sessions(backend node, sessions_ptr known) {
   node.authenticate = [known, rules = node.rules, here = node.name,
-                       by_token = std::move(node.authenticate)](std::string_view given) {
-    if (!given.starts_with(known->prefix)) return by_token(given);
-    const auto secret = given.substr(known->prefix.size());
+                       by_token = std::move(node.authenticate)](std::string_view token) {
+    if (!token.starts_with(known->prefix)) return by_token(token);
+    const auto secret = token.substr(known->prefix.size());
     std::optional<principal> caller;
     const auto session = known->cookies.find(secret);
     if (!session) return caller;

@@ -25,9 +25,9 @@ bool is_known_host(std::string_view header, const std::vector<std::string>& know
   if (!named) named = configs::endpoint::from_text(std::string(header) + ":443");
   if (!named) return false;
   const auto address = configs::ip_address_from_text(named->host);
-  const auto is_same = [&](const std::string& x) {
-    return address ? address == configs::ip_address_from_text(x)
-                   : equals_ignoring_case(x, named->host);
+  const auto is_same = [&](const std::string& host) {
+    return address ? address == configs::ip_address_from_text(host)
+                   : equals_ignoring_case(host, named->host);
   };
   return (address && named->is_loopback()) || is_same("localhost")
          || std::ranges::any_of(known, is_same);

@@ -148,13 +148,13 @@ private:
     for (std::size_t i = 0; i < partners_.size(); ++i) {
       const auto& member = mesh_->parties[i];
       const auto peer = std::ranges::find(status_.peers, member.name, &node::peer_status::node);
-      auto& x = partners_[i];
-      x.link.node = member.name;
-      if (peer != status_.peers.end()) x.link = *peer;
-      if (i == node_.lane) x.link = {member.name, true, tree_.started_ms};
-      x.link.is_voter = member.votes();
-      x.is_expected = i == node_.lane || member.votes()
-                      || (member.runs_node() && peer != status_.peers.end());
+      auto& seen = partners_[i];
+      seen.link.node = member.name;
+      if (peer != status_.peers.end()) seen.link = *peer;
+      if (i == node_.lane) seen.link = {member.name, true, tree_.started_ms};
+      seen.link.is_voter = member.votes();
+      seen.is_expected = i == node_.lane || member.votes()
+                         || (member.runs_node() && peer != status_.peers.end());
     }
     for (const auto& [number, runs] : node_.links->releases())
       if (number < partners_.size()) partners_[number].runs = runs;
@@ -238,10 +238,10 @@ private:
   }
 
   /// The most serious finding. What happens inside this node is for its administrators only.
-  std::string_view state_of(const partner& x) const {
-    if (x.differs_at) return "differs";
+  std::string_view state_of(const partner& seen) const {
+    if (seen.differs_at) return "differs";
     for (const auto& finding : found_.findings) {
-      if (finding.node != x.link.node || finding.severity == health::weight::note
+      if (finding.node != seen.link.node || finding.severity == health::weight::note
           || finding.code == "differs" || finding.code == "waiting")
         continue;
       if (finding.code == "bootstrapping") return "catching_up";

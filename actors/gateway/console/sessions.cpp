@@ -6,8 +6,8 @@
 
 namespace tallymesh::gateway::console {
 
-static digest digest_of_secret(std::string_view x) {
-  return hash(digest_kind::request, as_bytes(x));
+static digest digest_of_secret(std::string_view secret) {
+  return hash(digest_kind::request, as_bytes(secret));
 }
 
 std::string new_secret() {
@@ -21,8 +21,8 @@ login_basis::rank login_basis::rank_of(const contracts::principal& account) {
   return account.roles.contains(contracts::audit::auditor_role) ? rank::auditor : rank::user;
 }
 
-bool secrets::has_ended(const entry& x, clock::time_point now) const {
-  return now - x.used >= idle_ || now - x.created >= max_length_;
+bool secrets::has_ended(const entry& session, clock::time_point now) const {
+  return now - session.used >= idle_ || now - session.created >= max_length_;
 }
 
 std::optional<std::string> secrets::add(const std::string& account, std::string token,

@@ -76,7 +76,7 @@ public:
   void end_all(const std::string& account);
 
 private:
-  bool has_ended(const entry& x, clock::time_point now) const;
+  bool has_ended(const entry& session, clock::time_point now) const;
 
   const clock::duration idle_, max_length_;
   std::mutex mutex_;

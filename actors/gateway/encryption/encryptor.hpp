@@ -87,7 +87,8 @@ private:
   result<void> add_values(decoded_request& decoded);
   result<void> add_value(const operation& request, contracts::encryption::argument argument);
   result<known_values*> known_at(const contracts::encryption::argument& argument);
-  result<contracts::encryption::data_key> key_for(const contracts::encryption::argument& given);
+  result<contracts::encryption::data_key>
+  key_for(const contracts::encryption::argument& argument);
 
   const query_context& context_;
   author_keys* const keys_;

@@ -73,9 +73,9 @@ result<share_page> plan_sharing(const query_context& context, const share_query&
   const encryption::recipient to{query.reader, published->valid.front()};
   const auto binding =
       context.cursor_binding(*context.rules->find_table(encryption::keys_table), "shares", {});
-  TALLYMESH_TRY(auto from, context.position_of(query.cursor, binding));
-  TALLYMESH_TRY(const auto keys, directory.read_page(from, shared_keys_per_page));
-  share_page page{to.key, {}, {}, context.cursor_at(from, binding)};
+  TALLYMESH_TRY(auto position, context.position_of(query.cursor, binding));
+  TALLYMESH_TRY(const auto keys, directory.read_page(position, shared_keys_per_page));
+  share_page page{to.key, {}, {}, context.cursor_at(position, binding)};
   for (const auto& data_key : keys) {
     const bool is_given = std::ranges::any_of(data_key.wraps, [&](const auto& wrap) {
       return wrap.to.key == to.key && wrap.to.party == to.party && wrap.sender == node.name;
@@ -103,9 +103,10 @@ result<disclosure> disclose_value(const query_context& context, const row_name& 
                                   const std::string& field,
                                   std::optional<block_height> height) {
   TALLYMESH_TRY(const auto head, context.node.ledger.head());
-  disclosure made{row, field, height.value_or(head.height)};
-  TALLYMESH_TRY(const auto visible, get_row(context.for_fields({field}), row, made.height));
-  TALLYMESH_TRY(const auto stored, read_stored(context, made));
+  disclosure disclosed{row, field, height.value_or(head.height)};
+  TALLYMESH_TRY(const auto visible,
+                get_row(context.for_fields({field}), row, disclosed.height));
+  TALLYMESH_TRY(const auto stored, read_stored(context, disclosed));
   const auto* shown = find(visible.fields, field);
   if (shown == nullptr || stored.ciphertext.empty())
     return make_error(errc::not_found, "this row has no " + field + " that "
@@ -116,12 +117,12 @@ result<disclosure> disclose_value(const query_context& context, const row_name& 
     return make_error(cause == encryption::not_a_reader ? errc::forbidden : errc::conflict,
                       context.reader.full_name()
                           + " cannot read this value: " + std::string(cause));
-  made.value_key =
+  disclosed.value_key =
       encryption::value_key_of(*context.data_key_of(stored.ciphertext),
                                stored.place_on(context.node.chain), stored.ciphertext);
-  made.clear = *shown;
-  made.time_ms = stored.time_ms;
-  return made;
+  disclosed.clear = *shown;
+  disclosed.time_ms = stored.time_ms;
+  return disclosed;
 }
 
 result<disclosure> open_disclosure(const query_context& context, disclosure claimed) {

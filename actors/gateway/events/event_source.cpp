@@ -74,8 +74,8 @@ result<std::shared_ptr<const execution>> event_source::block(block_height height
   {
     const std::lock_guard lock(mutex_);
     read_until_ = std::chrono::steady_clock::now() + keep_for;
-    std::erase_if(kept_, [&, now = std::chrono::steady_clock::now()](const kept_block& x) {
-      return x.until < now || x.erased_through < erased_through;
+    std::erase_if(kept_, [&, now = std::chrono::steady_clock::now()](const kept_block& cached) {
+      return cached.until < now || cached.erased_through < erased_through;
     });
     for (const auto& each : kept_)
       if (each.block->height == height) return each.block;

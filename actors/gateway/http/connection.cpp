@@ -33,35 +33,36 @@ std::string_view reason(unsigned status) {
 response busy(std::string_view detail) { return problem(503, "overloaded", detail); }
 
 /// A client with one IPv6 address usually has its whole /64, so they count as one.
-std::string client_of(const net::ip::address& x) {
-  if (!x.is_v6() || x.to_v6().is_v4_mapped()) return x.to_string();
-  auto raw = x.to_v6().to_bytes();
+std::string client_of(const net::ip::address& address) {
+  if (!address.is_v6() || address.to_v6().is_v4_mapped()) return address.to_string();
+  auto raw = address.to_v6().to_bytes();
   std::fill(raw.begin() + 8, raw.end(), std::uint8_t{0});
   return net::ip::address_v6(raw).to_string();
 }
 
 enum class framing : std::uint8_t { length, chunks, until_closed };
 
-std::string head_of(const response& x, framing framing, bool close) {
+std::string head_of(const response& answer, framing framing, bool close) {
   std::string out = "HTTP/1.1 ";
-  out.append(std::to_string(x.status)).append(" ").append(reason(x.status));
-  out.append("\r\nContent-Type: ").append(x.content_type);
-  if (framing == framing::length && x.status != 304)
-    out.append("\r\nContent-Length: ").append(std::to_string(x.body.size()));
+  out.append(std::to_string(answer.status)).append(" ").append(reason(answer.status));
+  out.append("\r\nContent-Type: ").append(answer.content_type);
+  if (framing == framing::length && answer.status != 304)
+    out.append("\r\nContent-Length: ").append(std::to_string(answer.body.size()));
   if (framing == framing::chunks) out.append("\r\nTransfer-Encoding: chunked");
   out.append("\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff");
-  for (const auto& [name, text] : x.headers)
+  for (const auto& [name, text] : answer.headers)
     out.append("\r\n").append(name).append(": ").append(text);
   out.append(close ? "\r\nConnection: close\r\n\r\n" : "\r\nConnection: keep-alive\r\n\r\n");
   return out;
 }
 
 /// RFC 9112 section 7.1. An empty one ends the response.
-std::string chunk_of(std::string_view x) {
+std::string chunk_of(std::string_view content) {
   std::array<char, 16> size;
-  const auto end = std::to_chars(size.data(), size.data() + size.size(), x.size(), 16).ptr;
+  const auto end =
+      std::to_chars(size.data(), size.data() + size.size(), content.size(), 16).ptr;
   std::string out(size.data(), end);
-  return out.append("\r\n").append(x).append("\r\n");
+  return out.append("\r\n").append(content).append("\r\n");
 }
 
 } // namespace
@@ -416,8 +417,8 @@ private:
 void serve(std::shared_ptr<shared_parts> parts, std::unique_ptr<http::transport> bytes) {
   std::make_shared<connection>(std::move(parts), std::move(bytes))->start();
 }
-void begin_drain(const std::shared_ptr<connection>& which) { which->drain(); }
-void close_now(const std::shared_ptr<connection>& which) { which->drop(); }
-void abandon(const std::shared_ptr<connection>& which) { which->abandon(); }
+void begin_drain(const std::shared_ptr<connection>& client) { client->drain(); }
+void close_now(const std::shared_ptr<connection>& client) { client->drop(); }
+void abandon(const std::shared_ptr<connection>& client) { client->abandon(); }
 
 } // namespace tallymesh::gateway

@@ -23,10 +23,10 @@ namespace tallymesh::gateway {
 
 /// Shared by all connections.
 struct shared_parts {
-  shared_parts(std::weak_ptr<boost::asio::io_context> loop, front_settings chosen,
-               front_hooks with)
-      : io(std::move(loop)), settings(std::move(chosen)), hooks(std::move(with)),
-        open(settings.connections),
+  shared_parts(std::weak_ptr<boost::asio::io_context> loop, front_settings server_settings,
+               front_hooks server_hooks)
+      : io(std::move(loop)), settings(std::move(server_settings)),
+        hooks(std::move(server_hooks)), open(settings.connections),
         buffered(std::max(settings.buffered_bytes, 4 * settings.request_bytes),
                  guaranteed_body_bytes),
         unread(settings.unread_bytes),
@@ -48,10 +48,10 @@ struct shared_parts {
 void serve(std::shared_ptr<shared_parts> parts, std::unique_ptr<http::transport> bytes);
 
 /// Closes it now, or after the response to the current request.
-void begin_drain(const std::shared_ptr<connection>& which);
+void begin_drain(const std::shared_ptr<connection>& client);
 /// Closes it now.
-void close_now(const std::shared_ptr<connection>& which);
+void close_now(const std::shared_ptr<connection>& client);
 /// Closes it, and forgets the work that it waits for.
-void abandon(const std::shared_ptr<connection>& which);
+void abandon(const std::shared_ptr<connection>& client);
 
 } // namespace tallymesh::gateway

@@ -13,9 +13,9 @@ connection_list::room connection_list::make_room() {
   // more, new connections would be closed before their first request arrives.
   const auto known = static_cast<std::size_t>(std::count_if(
       open_.begin(), open_.end(), [](const auto& x) { return x.second.is_known; }));
-  const auto rank = [&](const entry& x) {
-    const bool may_stay = x.is_known && x.owner->second <= limit_ - known;
-    return std::tuple(!may_stay, x.owner->second, ~x.idle_since);
+  const auto rank = [&](const entry& candidate) {
+    const bool may_stay = candidate.is_known && candidate.owner->second <= limit_ - known;
+    return std::tuple(!may_stay, candidate.owner->second, ~candidate.idle_since);
   };
   for (auto at = open_.begin(); at != open_.end(); ++at)
     if (!at->second.is_busy
@@ -28,12 +28,12 @@ connection_list::room connection_list::make_room() {
   return {true, std::move(displaced)};
 }
 
-void connection_list::add(const connection_ptr& x, const std::string& address) {
-  open_.emplace(x.get(), entry{x, enter(address), ++turn_});
+void connection_list::add(const connection_ptr& peer, const std::string& address) {
+  open_.emplace(peer.get(), entry{peer, enter(address), ++turn_});
 }
 
-void connection_list::remove(const connection* x) {
-  const auto at = open_.find(x);
+void connection_list::remove(const connection* peer) {
+  const auto at = open_.find(peer);
   if (at == open_.end()) return; // displaced
   leave(at->second.owner);
   open_.erase(at);
@@ -45,19 +45,19 @@ connection_list::client* connection_list::enter(const std::string& name) {
   return &found;
 }
 
-void connection_list::leave(client* x) {
-  if (--x->second == 0) clients_.erase(clients_.find(x->first));
+void connection_list::leave(client* owner) {
+  if (--owner->second == 0) clients_.erase(clients_.find(owner->first));
 }
 
-void connection_list::busy(const connection* x, const std::string& account) {
-  const auto at = open_.find(x);
+void connection_list::busy(const connection* peer, const std::string& account) {
+  const auto at = open_.find(peer);
   if (at == open_.end()) return;
   at->second.is_known = at->second.is_busy = true;
   leave(std::exchange(at->second.owner, enter(account)));
 }
 
-void connection_list::idle(const connection* x) {
-  const auto at = open_.find(x);
+void connection_list::idle(const connection* peer) {
+  const auto at = open_.find(peer);
   if (at == open_.end()) return;
   at->second.is_busy = false;
   at->second.idle_since = ++turn_;

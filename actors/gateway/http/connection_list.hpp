@@ -30,11 +30,11 @@ public:
   /// client with the most connections; of these, the one that has been idle longest.
   room make_room();
 
-  void add(const connection_ptr& x, const std::string& address);
-  void remove(const connection* x);
+  void add(const connection_ptr& peer, const std::string& address);
+  void remove(const connection* peer);
   /// Marks it as working on a request of this account. It is then not removed.
-  void busy(const connection* x, const std::string& account);
-  void idle(const connection* x);
+  void busy(const connection* peer, const std::string& account);
+  void idle(const connection* peer);
 
   std::vector<connection_ptr> all() const;
   std::size_t size() const { return open_.size(); }
@@ -48,7 +48,7 @@ private:
     bool is_known = false, is_busy = false;
   };
   client* enter(const std::string& name);
-  void leave(client* x);
+  void leave(client* owner);
 
   const std::size_t limit_;
   std::unordered_map<const connection*, entry> open_;

@@ -18,9 +18,9 @@ constexpr int gzip_window = 16 + MAX_WBITS;
 constexpr std::size_t min_compressed_bytes = 1024;
 
 std::shared_ptr<z_stream> new_stream(int (*end)(z_stream*)) {
-  return {new z_stream{}, [end](z_stream* x) {
-            end(x);
-            delete x;
+  return {new z_stream{}, [end](z_stream* stream) {
+            end(stream);
+            delete stream;
           }};
 }
 
@@ -68,12 +68,13 @@ void compress_body(response& response) {
   };
 }
 
-void validate(response& x, const std::string& known) {
-  if (x.etag.empty()) x.etag = etag_of(x.body);
-  x.headers.emplace_back("ETag", x.etag);
-  if (known != "*" && known.find(x.etag.substr(2)) == known.npos) return; // without W/
-  x.status = 304;
-  x.body.clear();
+void validate(response& answer, const std::string& known_etags) {
+  if (answer.etag.empty()) answer.etag = etag_of(answer.body);
+  answer.headers.emplace_back("ETag", answer.etag);
+  // The comparison is weak, so it leaves out "W/".
+  if (known_etags != "*" && known_etags.find(answer.etag.substr(2)) == known_etags.npos) return;
+  answer.status = 304;
+  answer.body.clear();
 }
 
 } // namespace

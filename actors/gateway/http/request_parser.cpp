@@ -7,8 +7,8 @@ namespace tallymesh::gateway {
 
 namespace beast_http = boost::beast::http;
 
-request_parser::request_parser(limits x)
-    : limits_(x), line_bytes_(x.head_bytes), body_bytes_(x.body_bytes) {
+request_parser::request_parser(limits max_sizes)
+    : limits_(max_sizes), line_bytes_(max_sizes.head_bytes), body_bytes_(max_sizes.body_bytes) {
   // Checked in `take`, because Beast's check depends on how the bytes are split.
   header_limit(UINT32_MAX);
   body_limit(UINT64_MAX); // depends on the path

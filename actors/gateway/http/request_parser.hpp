@@ -20,7 +20,7 @@ public:
     std::string detail;
   };
 
-  explicit request_parser(limits x);
+  explicit request_parser(limits max_sizes);
 
   /// Parses `input` and returns the number of bytes it used; pass the rest again with the next
   /// call. Stops after the head, so that the caller can refuse the request.

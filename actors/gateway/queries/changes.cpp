@@ -390,20 +390,22 @@ result<operation_trace> trace_operation(const query_context& context,
 // the ids that the reader can learn anyway: its own, and those in the histories that it may
 // read.
 result<api::block_operation_page> operations_in_block(const query_context& context,
-                                                      block_height height, std::uint64_t from,
+                                                      block_height height,
+                                                      std::uint64_t first_position,
                                                       std::size_t limit) {
   constexpr std::size_t max_checked_changes = max_page_reads * max_page_rows;
   TALLYMESH_TRY(const auto executed, context.node.ledger.blocks.execution_of(height));
   std::map<std::uint32_t, std::vector<const change*>> changes_by_position;
   for (const auto& changed : executed.changes)
-    if (changed.position >= from) changes_by_position[changed.position].push_back(&changed);
+    if (changed.position >= first_position)
+      changes_by_position[changed.position].push_back(&changed);
 
   const auto checking = context.for_checks();
   call_finder calls(context, true);
   api::block_operation_page page;
   std::size_t checked_changes = 0;
   for (const auto& receipt : executed.receipts) {
-    if (receipt.position < from) continue;
+    if (receipt.position < first_position) continue;
     if (page.operations.size() == limit || checked_changes >= max_checked_changes) {
       page.next = receipt.position;
       break;

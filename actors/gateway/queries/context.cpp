@@ -218,9 +218,9 @@ query_context::version_of(const contracts::contract& present, const digest& sour
   const auto row = contracts::stored_row(*stored.row);
   TALLYMESH_TRY(auto declared,
                 contracts::parse(contracts::text_in(row, "source"), present.name));
-  auto made = std::make_shared<const contracts::contract>(std::move(declared));
-  node.versions->keep(made);
-  return made;
+  auto parsed = std::make_shared<const contracts::contract>(std::move(declared));
+  node.versions->keep(parsed);
+  return parsed;
 }
 
 /// The digest of the version that was in force when this operation ran. A contract without a

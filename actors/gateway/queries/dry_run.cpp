@@ -108,8 +108,8 @@ private:
 
 /// Whether the row has all the given values. Then the engine ends before it checks
 /// constraints or runs code.
-bool holds_values(const value_map& row, const value_map& given) {
-  return std::ranges::all_of(given, [&](const auto& field) {
+bool holds_values(const value_map& row, const value_map& values) {
+  return std::ranges::all_of(values, [&](const auto& field) {
     const auto* held = find(row, field.first);
     return held ? *held == field.second : field.second.is_null();
   });

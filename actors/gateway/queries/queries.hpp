@@ -191,10 +191,11 @@ error no_such_operation(const std::string& account, const operation_id& id);
 /// Finds the operation as receipt_named does.
 result<operation_trace> trace_operation(const query_context& context,
                                         const operation_name& name, bool with_call);
-/// The reader's own operations, and those with a change that it may see. A page begins at the
-/// position `from`, and can be short or empty before the last one. Errors: not_found.
+/// The reader's own operations, and those with a change that it may see. A page begins at
+/// `first_position`, and can be short or empty before the last one. Errors: not_found.
 result<api::block_operation_page> operations_in_block(const query_context& context,
-                                                      block_height height, std::uint64_t from,
+                                                      block_height height,
+                                                      std::uint64_t first_position,
                                                       std::size_t limit);
 
 // --- proofs.cpp. Each returns the text of a proof. Errors: unavailable with the reason

@@ -103,9 +103,10 @@ result<void> post_share(const call_ptr& handled, const callback<api::share_page>
 
 result<api::disclosure> get_disclosure(const call& handled) {
   TALLYMESH_TRY(const auto height, height_in(handled));
-  TALLYMESH_TRY(const auto made, disclose_value(handled.context(), row_in(handled),
-                                                handled.find("field").value_or(""), height));
-  return published_disclosure(handled.api.node, made);
+  TALLYMESH_TRY(const auto disclosed,
+                disclose_value(handled.context(), row_in(handled),
+                               handled.find("field").value_or(""), height));
+  return published_disclosure(handled.api.node, disclosed);
 }
 
 result<api::disclosure> check_disclosure(const call& handled, api::disclosure_claim claim) {

@@ -146,11 +146,11 @@ json::object schema_of(const std::vector<contracts::field>& fields, const label_
 }
 
 /// Hidden fields are optional, because generated clients reject rows without a required field.
-json::object row_schema(const contracts::table& x) {
-  auto fields = x.fields;
-  for (const auto& each : x.hidden)
+json::object row_schema(const contracts::table& table) {
+  auto fields = table.fields;
+  for (const auto& each : table.hidden)
     fields[each.first].optional = true;
-  const label_scope labels{x.labels};
+  const label_scope labels{table.labels};
   return labels.labelled(schema_of(fields, labels));
 }
 
@@ -261,11 +261,11 @@ private:
                   {{"type", "object"}, {"properties", properties}, {"required", required}});
   }
 
-  void add_store(const contracts::table& x, const std::string& row) {
-    add_operation("store_" + x.name, "store",
+  void add_store(const contracts::table& table, const std::string& row) {
+    add_operation("store_" + table.name, "store",
                   {{"type", "object"},
                    {"properties",
-                    {{"table", only(x.name)},
+                    {{"table", only(table.name)},
                      {"row", reference_to(row)},
                      {"add",
                       {{"type", "object"},
@@ -274,39 +274,39 @@ private:
                      {"expect", reference_to("expect")}}},
                    {"required", {"table", "row"}}});
   }
-  void add_delete_and_rekey(const contracts::table& x, const std::string& row) {
+  void add_delete_and_rekey(const contracts::table& table, const std::string& row) {
     const json::object key{{"type", "array"},
                            {"items", {{"type", "string"}}},
-                           {"minItems", x.key.size()},
-                           {"maxItems", x.key.size()}};
+                           {"minItems", table.key.size()},
+                           {"maxItems", table.key.size()}};
     add_operation(
-        "delete_" + x.name, "delete",
+        "delete_" + table.name, "delete",
         {{"type", "object"},
          {"properties",
-          {{"table", only(x.name)}, {"key", key}, {"expect", reference_to("expect")}}},
+          {{"table", only(table.name)}, {"key", key}, {"expect", reference_to("expect")}}},
          {"required", {"table", "key"}}});
-    add_operation("rekey_" + x.name, "rekey",
+    add_operation("rekey_" + table.name, "rekey",
                   {{"type", "object"},
                    {"properties",
-                    {{"table", only(x.name)},
+                    {{"table", only(table.name)},
                      {"key", key},
                      {"row", reference_to(row)},
                      {"expect", reference_to("expect")}}},
                    {"required", {"table", "key", "row"}}});
   }
   /// A path with the table's name instead of {table}, whose responses have typed rows.
-  void add_path(std::string pattern, const std::string& id, const contracts::table& x,
+  void add_path(std::string pattern, const std::string& id, const contracts::table& table,
                 const std::string& body) {
     auto item = paths_[pattern].as_object();
     auto& get = item["get"].as_object();
-    get["operationId"] = id + "_" + x.name;
+    get["operationId"] = id + "_" + table.name;
     json::array parameters;
     for (const auto& each : get["parameters"].as_array())
       if (each.at("name") != "table") parameters.push_back(each);
     get["parameters"] = std::move(parameters);
     auto& response = get.at("responses").at("200").at("content").at("application/json");
     response.at("schema") = reference_to(body);
-    paths_[pattern.replace(pattern.find("{table}"), 7, x.full_name)] = std::move(item);
+    paths_[pattern.replace(pattern.find("{table}"), 7, table.full_name)] = std::move(item);
   }
   /// Copies of row_entry and row_page with typed rows.
   void add_row_paths(const contracts::table& table, const std::string& row) {

@@ -7,8 +7,8 @@
 namespace tallymesh::gateway {
 
 std::optional<std::string> url_parameters::find(std::string_view name) const {
-  for (const auto& [given, text] : query)
-    if (given == name) return text;
+  for (const auto& [key_name, text] : query)
+    if (key_name == name) return text;
   return std::nullopt;
 }
 

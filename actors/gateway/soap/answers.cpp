@@ -141,8 +141,8 @@ response rows_answer(const answer_form& form, const std::string& table,
   if (answer) return std::move(*answer);
   const auto& field = answer.error().context;
   const auto failed = std::ranges::find_if(rows, [&](const visible_row& row) {
-    const auto* given = find(row.fields, field);
-    return given && !given->as<value_map>() && !text::is_xml_text(given->to_text());
+    const auto* content = find(row.fields, field);
+    return content && !content->as<value_map>() && !text::is_xml_text(content->to_text());
   });
   const auto key = failed == rows.end() ? std::string() : text::text_of(failed->key);
   return fault_message(not_representable("field " + field + " of the row " + key), form.is_1_2,

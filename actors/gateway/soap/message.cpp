@@ -14,8 +14,8 @@ namespace {
 constexpr text::xml_limits message_limits{
     .bytes = 2 * 1024 * 1024, .depth = 24, .nodes = 4'000};
 
-bool is_addressing(const text::xml_element& x) {
-  return x.space.find("/addressing") != x.space.npos;
+bool is_addressing(const text::xml_element& header) {
+  return header.space.find("/addressing") != header.space.npos;
 }
 
 std::string password_of_basic(std::string_view authorization) {
@@ -91,12 +91,12 @@ void message::collect(const text::xml_element& element) {
   }
 }
 
-const text::xml_element& message::target(const text::xml_element& x) const {
-  const auto* name = x.attribute("href"); // SOAP 1.1: "#1"
-  if (name == nullptr) name = x.attribute("ref");
-  if (name == nullptr) return x;
+const text::xml_element& message::target(const text::xml_element& element) const {
+  const auto* name = element.attribute("href"); // SOAP 1.1: "#1"
+  if (name == nullptr) name = element.attribute("ref");
+  if (name == nullptr) return element;
   const auto at = by_id_.find(std::string_view(*name).substr(name->starts_with('#') ? 1 : 0));
-  return at == by_id_.end() ? x : *at->second;
+  return at == by_id_.end() ? element : *at->second;
 }
 
 bool message::is_encoded() const {

@@ -33,8 +33,8 @@ public:
 
   /// The first element of the body, which names the operation.
   const text::xml_element& operation() const { return *operation_; }
-  /// The element that `x` refers to, or `x` itself.
-  const text::xml_element& target(const text::xml_element& x) const;
+  /// The element that `element` refers to, or `element` itself.
+  const text::xml_element& target(const text::xml_element& element) const;
   /// True for rpc/encoded.
   bool is_encoded() const;
   /// From wsa:MessageID, if that is a UUID.

@@ -78,10 +78,10 @@ private:
   }
 
   /// The namespace of the step's element names its contract.
-  result<unchecked> step(const text::xml_element& given,
+  result<unchecked> step(const text::xml_element& wrapper,
                          const contracts::contract_set& rules) const {
-    const auto& content = message_.target(given);
-    if (given.name != "step" || content.children.size() != 1)
+    const auto& content = message_.target(wrapper);
+    if (wrapper.name != "step" || content.children.size() != 1)
       return make_error(errc::malformed, "expected an element step with one operation in it");
     const auto& element = content.children.front();
     const auto* contract = &contract_;
@@ -144,8 +144,8 @@ private:
       if (find(fields, child.name))
         return make_error(errc::malformed,
                           "the key '" + child.name.substr(0, 64) + "' is given twice");
-      TALLYMESH_TRY(auto given, value_of(child, type));
-      put(fields, child.name, std::move(given));
+      TALLYMESH_TRY(auto content, value_of(child, type));
+      put(fields, child.name, std::move(content));
     }
     for (const auto& each : declared)
       if (each.kind == field_kind::list && (!each.optional || lists.contains(each.name))) {
@@ -260,9 +260,9 @@ private:
     for (const auto number : table.key) {
       const auto& field = table.fields[number];
       names += (names.empty() ? "" : ", ") + field.name;
-      if (const auto* given = operation_.child(field.name);
-          given && !is_nil(message_.target(*given)))
-        key.push_back(plain_text(field, message_.target(*given)));
+      if (const auto* element = operation_.child(field.name);
+          element && !is_nil(message_.target(*element)))
+        key.push_back(plain_text(field, message_.target(*element)));
     }
     if (key.size() == table.key.size() && operation_.children.size() == key.size() + others)
       return key;

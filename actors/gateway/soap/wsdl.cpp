@@ -134,18 +134,18 @@ private:
   enum class presence { required, optional, nillable };
 
   /// `parent`: the path of the record that has the field, with a dot.
-  void write_field(const field& x, presence occurrence, const contracts::label_map& labels,
-                   const std::string& parent = "") {
-    const bool is_list = x.kind == contracts::field_kind::list;
-    const auto& type = is_list ? x.members.front() : x;
-    const auto path = parent + x.name;
-    out_.open("xsd:element").attribute("name", x.name);
+  void write_field(const field& declared, presence occurrence,
+                   const contracts::label_map& labels, const std::string& parent = "") {
+    const bool is_list = declared.kind == contracts::field_kind::list;
+    const auto& type = is_list ? declared.members.front() : declared;
+    const auto path = parent + declared.name;
+    out_.open("xsd:element").attribute("name", declared.name);
     if (type.choices.empty() && type.members.empty())
       out_.attribute("type", type_of(type.kind));
     if (occurrence != presence::required || is_list)
       out_.attribute("minOccurs",
-                     occurrence == presence::required ? std::to_string(x.min) : "0");
-    if (is_list) out_.attribute("maxOccurs", std::to_string(x.max));
+                     occurrence == presence::required ? std::to_string(declared.min) : "0");
+    if (is_list) out_.attribute("maxOccurs", std::to_string(declared.max));
     if (occurrence == presence::nillable) out_.attribute("nillable", "true");
     write_label(&labels, path);
     if (!type.members.empty())
@@ -315,16 +315,16 @@ private:
   }
 
   /// All fields of the key and of indexes.
-  void write_selection(const contracts::table& x) {
-    for (const auto* field : in_declared_order(x.fields)) {
-      const auto i = field - x.fields.data();
+  void write_selection(const contracts::table& table) {
+    for (const auto* field : in_declared_order(table.fields)) {
+      const auto i = field - table.fields.data();
       const auto has = [&](const auto& fields) {
         return std::find(fields.begin(), fields.end(), i) != fields.end();
       };
-      const auto& name = x.fields[i].name;
+      const auto& name = table.fields[i].name;
       if (name == "limit" || name == "after") continue;
-      if (has(x.key) || std::any_of(x.indexes.begin(), x.indexes.end(), has))
-        write_field(*field, presence::optional, x.labels);
+      if (has(table.key) || std::any_of(table.indexes.begin(), table.indexes.end(), has))
+        write_field(*field, presence::optional, table.labels);
     }
     write_element("limit", "xsd:long", true);
     write_element("after", "xsd:string", true);

@@ -14,13 +14,13 @@ struct webhook_message {
 };
 
 /// "whpk_" and the key in Base64.
-std::string public_text(const webhook_key& x);
+std::string public_text(const webhook_key& key);
 /// "whsec_" and the secret of the v1 signatures in Base64. It is derived from the key.
-std::string secret_text(const webhook_key& x);
+std::string secret_text(const webhook_key& key);
 
 /// `source`: a URI that names mesh and node.
-webhook_message make_message(const webhook& to, std::string_view source, const chain_event& x,
-                             std::int64_t now_ms,
+webhook_message make_message(const webhook& hook, std::string_view source,
+                             const chain_event& event, std::int64_t now_ms,
                              std::span<const recovery_plan> recoveries = {});
 
 } // namespace tallymesh::gateway

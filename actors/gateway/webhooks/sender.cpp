@@ -22,15 +22,16 @@ constexpr std::chrono::milliseconds body_time_limit{100};
 constexpr std::chrono::seconds max_idle{5};
 constexpr std::size_t max_answer_bytes = 64 * 1024;
 
-static configs::ip_address bytes_of(const net::ip::address& x) {
-  return x.is_v6() ? x.to_v6().to_bytes()
-                   : net::ip::make_address_v6(net::ip::v4_mapped, x.to_v4()).to_bytes();
+static configs::ip_address bytes_of(const net::ip::address& address) {
+  return address.is_v6()
+             ? address.to_v6().to_bytes()
+             : net::ip::make_address_v6(net::ip::v4_mapped, address.to_v4()).to_bytes();
 }
 
 struct webhook_sender::state : std::enable_shared_from_this<state> {
-  state(const sender_tools& with, webhook_target target)
-      : api(with.api), io(with.io), tls(with.tls), allowed(with.allowed), share(with.share),
-        to(std::move(target)), lookup_timer(*with.io) {}
+  state(const sender_tools& tools, webhook_target target)
+      : api(tools.api), io(tools.io), tls(tools.tls), allowed(tools.allowed),
+        share(tools.share), to(std::move(target)), lookup_timer(*tools.io) {}
 
   void begin();
   void look_up();
@@ -152,8 +153,8 @@ sender_tools sender_tools::make(node_api& api, std::shared_ptr<net::io_context> 
   return {api, std::move(io), *http::client_tls({}), std::move(allowed)};
 }
 
-webhook_sender::webhook_sender(const sender_tools& with, webhook_target to)
-    : state_(std::make_shared<state>(with, std::move(to))) {}
+webhook_sender::webhook_sender(const sender_tools& tools, webhook_target target)
+    : state_(std::make_shared<state>(tools, std::move(target))) {}
 
 void webhook_sender::send(webhook_message message, done_function done,
                           std::function<bool()> is_outdated) {

@@ -41,7 +41,7 @@ class webhook_sender {
 public:
   using done_function = std::function<void(webhook_answer)>;
 
-  webhook_sender(const sender_tools& with, webhook_target to);
+  webhook_sender(const sender_tools& tools, webhook_target target);
   /// Calls `done` later, from `io`, at the latest after the time limits for name, connection
   /// and answer; also if this object has gone. Connecting can take long, so it fails instead
   /// of writing the message if `is_outdated` then returns true.

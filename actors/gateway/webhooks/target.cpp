@@ -24,37 +24,37 @@ constexpr std::string_view special[] = {
     "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "224.0.0.0/3",    "2001::/23",
     "2001:db8::/32", "2002::/16",       "3fff::/20"};
 
-bool is_public(const ip_address& x) {
+bool is_public(const ip_address& address) {
   static const auto ipv4 = *network::from_text("0.0.0.0/0"),
                     ipv6 = *network::from_text("2000::/3");
-  if (!ipv4.contains(x) && !ipv6.contains(x)) return false;
-  return std::ranges::none_of(special,
-                              [&](auto each) { return network::from_text(each)->contains(x); });
+  if (!ipv4.contains(address) && !ipv6.contains(address)) return false;
+  return std::ranges::none_of(
+      special, [&](auto each) { return network::from_text(each)->contains(address); });
 }
 
 std::optional<ip_address> address_in(const sockaddr* address) {
   if (address == nullptr) return std::nullopt;
   ip_address out{};
   if (address->sa_family == AF_INET6) {
-    sockaddr_in6 x;
-    std::memcpy(&x, address, sizeof x);
-    std::memcpy(out.data(), &x.sin6_addr, 16);
+    sockaddr_in6 ipv6;
+    std::memcpy(&ipv6, address, sizeof ipv6);
+    std::memcpy(out.data(), &ipv6.sin6_addr, 16);
     return out;
   }
   if (address->sa_family != AF_INET) return std::nullopt;
-  sockaddr_in x;
-  std::memcpy(&x, address, sizeof x);
+  sockaddr_in ipv4;
+  std::memcpy(&ipv4, address, sizeof ipv4);
   out[10] = out[11] = 0xff;
-  std::memcpy(out.data() + 12, &x.sin_addr, 4);
+  std::memcpy(out.data() + 12, &ipv4.sin_addr, 4);
   return out;
 }
 
-bool is_of_this_machine(const ip_address& x) {
+bool is_of_this_machine(const ip_address& address) {
   ifaddrs* found = nullptr;
   if (::getifaddrs(&found) != 0) return true;
   const std::unique_ptr<ifaddrs, void (*)(ifaddrs*)> all{found, &::freeifaddrs};
   for (const auto* each = found; each != nullptr; each = each->ifa_next)
-    if (address_in(each->ifa_addr) == x) return true;
+    if (address_in(each->ifa_addr) == address) return true;
   return false;
 }
 
@@ -82,15 +82,15 @@ std::optional<webhook_target> webhook_target::from_url(std::string_view text) {
   return target;
 }
 
-std::string why_refused(const webhook_target& target, const ip_address& to,
+std::string why_refused(const webhook_target& target, const ip_address& address,
                         const configs::webhook_targets& allowed) {
-  const auto allows = [&](const network& each) { return each.contains(to); };
+  const auto allows = [&](const network& each) { return each.contains(address); };
   if (std::ranges::find(allowed.hosts, target.address.host) != allowed.hosts.end()
       || std::ranges::any_of(allowed.networks, allows))
     return {};
   const auto advice = "; to allow it, add it to gateway." + allowed.setting + " in node.toml";
   if (!target.tls) return target.address.host + " would get events in plain text" + advice;
-  if (!is_public(to) || is_of_this_machine(to))
+  if (!is_public(address) || is_of_this_machine(address))
     return target.address.host + " is an address of this machine or of a private network"
            + advice;
   return {};

@@ -16,10 +16,10 @@ struct webhook_target {
   static std::optional<webhook_target> from_url(std::string_view url);
 };
 
-/// Why the node must not connect to `to`, an address of the target's host. Empty if it may.
+/// Why the node must not connect to this address of the target's host. Empty if it may.
 /// Refuses addresses that are not public and those of this machine, and HTTP without TLS,
 /// unless `allowed` has the host or the address.
-std::string why_refused(const webhook_target& target, const configs::ip_address& to,
+std::string why_refused(const webhook_target& target, const configs::ip_address& address,
                         const configs::webhook_targets& allowed);
 
 } // namespace tallymesh::gateway

@@ -15,10 +15,10 @@ static std::string sender_name(const principal& sender) {
   return sender.standing == contracts::standing::own ? sender.name : sender.full_name();
 }
 
-static response answer(const exchange& message, verdict given,
+static response answer(const exchange& message, verdict decision,
                        std::int64_t time_ms = wall_clock_ms()) {
-  given.time_ms = time_ms;
-  auto document = message.answer(given);
+  decision.time_ms = time_ms;
+  auto document = message.answer(decision);
   return {document.is_complete ? 200u : 500u, "application/xml; charset=UTF-8",
           std::move(document.text)};
 }
