@@ -76,10 +76,11 @@ result<int> compare_texts(datum_view left, datum_view right) {
 
 /// NaN is the greatest, as in indexes.
 int compare_as_floats(datum_view left, datum_view right) {
-  const auto x = std::strtod(to_text(left).c_str(), nullptr),
-             y = std::strtod(to_text(right).c_str(), nullptr);
-  if (std::isnan(x) || std::isnan(y)) return int{std::isnan(x)} - int{std::isnan(y)};
-  return int{x > y} - int{x < y};
+  const auto left_float = std::strtod(to_text(left).c_str(), nullptr),
+             right_float = std::strtod(to_text(right).c_str(), nullptr);
+  if (std::isnan(left_float) || std::isnan(right_float))
+    return int{std::isnan(left_float)} - int{std::isnan(right_float)};
+  return int{left_float > right_float} - int{left_float < right_float};
 }
 
 } // namespace

@@ -202,10 +202,10 @@ void finish(sqlite3_context* context, const result<datum>& value) {
 /// The result is NULL if an argument is.
 template <result<datum> (*Function)(arguments)>
 void call(sqlite3_context* context, int count, sqlite3_value** values) {
-  boost::container::small_vector<datum_view, 4> given;
+  boost::container::small_vector<datum_view, 4> datums;
   for (auto* each : std::span(values, count))
-    if (kind_of(given.emplace_back(datum_in(each))) == kind::null) return;
-  const arguments args{given.data(), given.size()};
+    if (kind_of(datums.emplace_back(datum_in(each))) == kind::null) return;
+  const arguments args{datums.data(), datums.size()};
   finish(context, inherit_currency(Function(args), args));
 }
 
