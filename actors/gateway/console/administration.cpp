@@ -30,7 +30,9 @@ result<void> check_account(const query_context& context, const value_map& argume
     if (const auto* scopes = find(arguments, name); scopes && scopes->as<value_list>())
       for (const auto& each : *scopes->as<value_list>())
         if (const auto granted = contracts::account_scope::from_text(each.to_text());
-            granted && granted->kind >= contracts::permission::settle)
+            granted
+            && (granted->kind == contracts::permission::settle
+                || granted->kind == contracts::permission::erase))
           return refused("grant the scope " + granted->to_text());
   const auto* account = context.mesh().find_account(context.reader.home, name_in(arguments));
   if (account != nullptr && account->is_admin) return refused("change an administrator");

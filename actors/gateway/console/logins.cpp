@@ -168,7 +168,7 @@ result<response> finish_oidc(sessions& known, const call& handled) {
   // administrator. So such a rule is good only for ordinary users.
   const auto highest =
       mapped.is_by_pattern ? login_basis::rank::user : login_basis::rank::administrator;
-  if (login_basis::rank_of(account) > highest)
+  if (!login_basis::is_within(account, highest))
     return error{errc::forbidden,
                  "an administrator or auditor needs a login.oidc.rule without * in node.toml",
                  "admin_needs_rule"};

@@ -39,10 +39,15 @@ struct login_basis {
     return {account.times_disabled, highest, account.moved_height, account.is_hosted()};
   }
   static rank rank_of(const contracts::principal& account);
+  /// Whether a login that is good enough for `limit` is good enough for this account.
+  static bool is_within(const contracts::principal& account, rank limit) {
+    const auto needed = rank_of(account);
+    return needed == limit || needed == rank::user || limit == rank::administrator;
+  }
   /// False if the account was disabled or promoted since, or its party has moved.
   bool holds_for(const contracts::principal& account) const {
     return account.barred.empty() && account.times_disabled == times_disabled
-           && account.moved_height == moved_height && rank_of(account) <= highest;
+           && account.moved_height == moved_height && is_within(account, highest);
   }
 };
 

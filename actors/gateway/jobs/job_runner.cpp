@@ -107,14 +107,14 @@ void job_runner::handle(const job_request& request) {
   const bool writes = request.next == job_request::step::write;
   if (ticket && found != jobs_.end() && writes && found->failure)
     return answer(*found->failure);
-  if (!ticket || found == jobs_.end() || (writes && found->at > phase::file))
+  if (!ticket || found == jobs_.end() || (writes && !found->is_uploading()))
     return answer(error{errc::unavailable, "the job has been stopped", "job_stopped"});
   if (writes) {
     const auto written = write(*found, request.bytes);
     if (!written) fail(*found, written.error());
     return answer(written);
   }
-  if (found->at <= phase::file) {
+  if (found->is_uploading()) {
     found->input.close();
     found->at = phase::waiting;
     found->deadline = clock::now() + settings_.max_wait;

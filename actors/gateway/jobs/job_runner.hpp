@@ -80,6 +80,8 @@ private:
     bool is_in_line = false; ///< the output so far ends within a line
     clock::time_point next_heartbeat{};
     std::optional<callback<std::optional<std::string>>> reader{};
+
+    bool is_uploading() const { return at == phase::request || at == phase::file; }
   };
 
   result<void> open(const std::shared_ptr<const job_ticket>& ticket);

@@ -30,6 +30,12 @@ inline constexpr std::array<workload_info, 7> workloads{{{workload::quick, "quic
                                                          {workload::archive, "archive", 5},
                                                          {workload::lookup, "lookup", 0},
                                                          {workload::login, "login", 5}}};
+// A workload is the index of its entry here, and of its pool of workers.
+static_assert([] {
+  for (std::size_t i = 0; i < workloads.size(); ++i)
+    if (static_cast<std::size_t>(workloads[i].kind) != i) return false;
+  return true;
+}());
 
 /// Quick workers parse or compress at most this many bytes for a request.
 inline constexpr std::size_t max_quick_bytes = 16 * 1024;

@@ -8,7 +8,21 @@ namespace {
 
 using contracts::field_kind;
 
-constexpr const char* suffixes[] = {".eq", ".gt", ".gte", ".lt", ".lte"}; ///< by relation
+const char* suffix_of(relation is) {
+  switch (is) {
+  case relation::gt:
+    return ".gt";
+  case relation::gte:
+    return ".gte";
+  case relation::lt:
+    return ".lt";
+  case relation::lte:
+    return ".lte";
+  case relation::eq:
+    break;
+  }
+  return ".eq";
+}
 
 /// The value in the notation of the field. Nothing if `compare` would not accept the two.
 std::optional<std::string> field_text(const contracts::field& field, datum_view value) {
@@ -56,7 +70,7 @@ bool add_conditions(selection& selected, const table_schema& schema, std::size_t
   for (const auto& each : conditions) {
     const auto text = each.column == column ? node_text(field, each) : std::nullopt;
     if (!text) continue;
-    const auto name = field.name + suffixes[static_cast<int>(each.is)];
+    const auto name = field.name + suffix_of(each.is);
     if (each.is == relation::eq) {
       selected.query.emplace_back(name, *text);
       selected.equal.push_back(*text);

@@ -32,7 +32,9 @@ inline kind kind_of(datum_view value) {
   const auto first = value.empty() ? 0 : static_cast<std::uint8_t>(value.front());
   return first < static_cast<int>(kind::integer) ? kind::text : static_cast<kind>(first);
 }
-inline bool is_number(kind type) { return type >= kind::integer && type <= kind::boolean; }
+inline bool is_number(kind type) {
+  return type == kind::integer || type == kind::decimal || type == kind::boolean;
+}
 inline bool is_text(kind type) { return type == kind::text || type == kind::time_literal; }
 /// Of a value that is no number.
 inline std::string_view content_of(datum_view value) {

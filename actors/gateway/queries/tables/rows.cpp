@@ -59,12 +59,27 @@ result<block_height> checked_height(const query_context& context,
                     "at must be a number from 0 to " + std::to_string(head.height));
 }
 
+const char* logged_relation(condition::relation is) {
+  switch (is) {
+  case condition::relation::gt:
+    return " > ?";
+  case condition::relation::gte:
+    return " >= ?";
+  case condition::relation::lt:
+    return " < ?";
+  case condition::relation::lte:
+    return " <= ?";
+  case condition::relation::eq:
+    break;
+  }
+  return " = ?";
+}
+
 void note_conditions(const query_context& context, const contracts::table& table,
                      const row_query& query) {
-  constexpr const char* relations[] = {" = ?", " > ?", " >= ?", " < ?", " <= ?"};
   for (const auto& condition : query.conditions)
     if (table.find_field(condition.field) != nullptr)
-      context.reader.trail->select(condition.field + relations[static_cast<int>(condition.is)]);
+      context.reader.trail->select(condition.field + logged_relation(condition.is));
 }
 
 /// The error for a row that is absent or hidden. Its hint about retired rows depends only on
