@@ -218,12 +218,13 @@ bool event_reader::read(const execution& block, event_place& at) {
       if (installs_version(each) && !advance([&] { read_contract(each); })) return false;
     const auto ends = transaction_ends(receipt);
     std::uint32_t transaction = ends.empty() ? 0 : 1;
-    for (std::size_t index = 0; change != end; ++change, transaction += is_end(ends, index++)) {
+    for (std::size_t index = 0; change != end; ++change, ++index) {
       if (change->table == deliveries_table && !advance([&] { read_delivery(*change); }))
         return false;
       if (change->table == orders_table && !advance([&] { read_erasure(*change); }))
         return false;
       if (!advance([&] { read_change(*change, receipt, transaction); })) return false;
+      if (is_end(ends, index)) ++transaction;
     }
     if (!advance([&] { read_receipt(receipt); })) return false;
   }

@@ -49,8 +49,8 @@ result<std::vector<webhook_status>> webhooks::perform(const list_webhooks& reque
 result<void> webhooks::check_room(const principal& owner) const {
   std::size_t of_party = 0, of_hosted = 0;
   for (const auto& each : all_) {
-    of_party += party_of(each->kept.account) == owner.party;
-    of_hosted += party_of(each->kept.account) != node_.name;
+    if (party_of(each->kept.account) == owner.party) ++of_party;
+    if (party_of(each->kept.account) != node_.name) ++of_hosted;
   }
   if (of_party >= (owner.is_hosted() ? max_party_webhooks : max_webhooks))
     return make_error(errc::conflict, owner.party + " has " + std::to_string(of_party)

@@ -28,7 +28,8 @@ struct virtual_table : sqlite3_vtab {
   /// NULL comes first. After an error, the order does not matter.
   int order_of(datum_view left, datum_view right) const {
     const bool has_left = kind_of(left) != kind::null, has_right = kind_of(right) != kind::null;
-    if (!has_left || !has_right) return has_left - has_right;
+    if (!has_left) return has_right ? -1 : 0;
+    if (!has_right) return 1;
     const auto order = compare(left, right);
     if (!order) state.fail(order.error());
     return order ? *order : 0;

@@ -78,9 +78,9 @@ result<int> compare_texts(datum_view left, datum_view right) {
 int compare_as_floats(datum_view left, datum_view right) {
   const auto left_float = std::strtod(to_text(left).c_str(), nullptr),
              right_float = std::strtod(to_text(right).c_str(), nullptr);
-  if (std::isnan(left_float) || std::isnan(right_float))
-    return int{std::isnan(left_float)} - int{std::isnan(right_float)};
-  return int{left_float > right_float} - int{left_float < right_float};
+  if (std::isnan(left_float)) return std::isnan(right_float) ? 0 : 1;
+  if (std::isnan(right_float) || left_float < right_float) return -1;
+  return left_float > right_float ? 1 : 0;
 }
 
 } // namespace

@@ -22,7 +22,12 @@ constexpr auto powers_of_ten = [] {
 /// Another digit can be appended to smaller units.
 constexpr int128 full_units = powers_of_ten[number::max_digits - 1];
 
-int sign_of(int128 units) { return (units > 0) - (units < 0); }
+int order_of(int128 left, int128 right) {
+  if (left == right) return 0;
+  return left < right ? -1 : 1;
+}
+
+int sign_of(int128 units) { return order_of(units, 0); }
 int128 magnitude_of(int128 units) { return units < 0 ? -units : units; }
 
 std::optional<number> checked(int128 units, int scale, bool is_rounded = false) {
@@ -120,7 +125,7 @@ std::optional<number> number::from_text(std::string_view text) {
 std::string number::to_text() const { return contracts::units_text(units, scale); }
 
 int compare(number left, number right) {
-  if (align(left, right)) return (left.units > right.units) - (left.units < right.units);
+  if (align(left, right)) return order_of(left.units, right.units);
   // The one that does not fit has the larger magnitude.
   return left.scale < right.scale ? sign_of(left.units) : -sign_of(right.units);
 }
