@@ -286,6 +286,7 @@ void submissions::leave(const waiting_client_ptr& client) {
   while (entry->second != client)
     ++entry;
   by_deadline_.erase(entry);
+  TALLYMESH_INVARIANT(!by_deadline_.empty() || (by_id_.empty() && waiting_operations_ == 0));
 }
 
 /// Answers the client. Its open operations are reported as pending. A lookup of an id that this

@@ -39,6 +39,7 @@ void subscriptions::enter(waiting_read read) {
 }
 
 void subscriptions::start_next_round() {
+  TALLYMESH_INVARIANT(!is_round_open_);
   is_round_open_ = true;
   start_round_(++round_);
 }
