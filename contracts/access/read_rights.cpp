@@ -181,10 +181,14 @@ bool read_rights::is_book_reader(const table& declared, const actor& account) co
          && is_named(origins.book_readers(), account, account.is_admin);
 }
 
+bool may_read_details(const principal& reader, const receipt& executed) {
+  return executed.author == reader.id() || reader.scopes.includes({permission::read});
+}
+
 void withhold_from(const principal& reader, receipt& executed) {
   if (executed.author == reader.id()) return;
   remove_result(executed);
-  if (reader.scopes.includes({permission::read})) return;
+  if (may_read_details(reader, executed)) return;
   executed.events.clear();
   executed.detail.clear();
 }

@@ -96,9 +96,11 @@ struct read_rights {
   bool is_book_reader(const table& declared, const actor& account) const;
 };
 
-/// Removes from a receipt what only its author may see: the result, and perhaps events and
-/// detail. A receipt does not name its contract, so these two need the scope to read all
-/// contracts.
+/// Whether the reader may see the events and the detail of a receipt. They can come from any
+/// contract that the action has called, and the receipt does not say which. So everybody but
+/// the author needs the scope to read all contracts.
+bool may_read_details(const principal& reader, const receipt& executed);
+/// Removes what the reader may not see of a receipt. Only its author sees the result.
 void withhold_from(const principal& reader, receipt& executed);
 
 /// An earlier row may have had the same key, and another author.

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """What accounts, sessions and members cannot do, at real nodes. SECURITY.md names these tests."""
+import base64
 import json
 import os
 import re
@@ -129,6 +130,16 @@ class Scopes(WithAccounts):
         self.assertIn("identical", mesh.tally("compare", "--as", self.name))
         for path in ("/v1/search?q=1", "/v1/tables"):
             self.assertNotIn('"bank.people"', json.dumps(ask(clerk, "GET", path)), path)
+
+    def test_a_proof_has_no_events_that_the_receipt_withholds(self):
+        path = f"/v1/operations/{send(mesh.bearer(), step('bank.pay'))['id']}/proof?author=admin@hq"
+
+        def shows_event(reader):
+            proof = wait_for(lambda: ask(reader, "GET", path).get("proof"))
+            return b"paid" in base64.b64decode(re.search("^extra (.*)", proof, re.M)[1])
+
+        self.assertTrue(shows_event(self.add("--scope", "read")))
+        self.assertFalse(shows_event(self.add("--scope", "read:bank")))
 
     def test_an_open_import_loses_a_revoked_scope(self):
         def parts():

@@ -92,7 +92,8 @@ public:
                              request->author_signature};
     }
     disclosed.has_details =
-        rights.may_know_action(*request, result)
+        contracts::may_read_details(context_.reader, result)
+        && rights.may_know_action(*request, result)
         && take((emitted_events(result.events).empty() ? 0 : limits::max_operation_event_bytes)
                 + (result_among(result.events) ? max_result_bytes : 0));
     return disclosed;
