@@ -193,6 +193,21 @@ static int first_line(lua_State* lua, int at) {
   return about.linedefined;
 }
 
+/// The upvalues of the function at `at` that hold an integer, or a text such as "12.50". No
+/// function that remains after loading may assign to them, so they are constants.
+static upvalue_set number_upvalues_of(lua_State* lua, int at) {
+  constexpr std::size_t max_number_bytes = 40; // no gas is charged for reading the text
+  upvalue_set numbers;
+  for (int i = 1; lua_getupvalue(lua, at, i) != nullptr; ++i) {
+    const bool is_short_text =
+        lua_type(lua, -1) == LUA_TSTRING && lua_rawlen(lua, -1) <= max_number_bytes;
+    numbers[static_cast<std::size_t>(i - 1)] =
+        lua_isinteger(lua, -1) != 0 || (is_short_text && is_number_text(lua_tostring(lua, -1)));
+    lua_pop(lua, 1);
+  }
+  return numbers;
+}
+
 namespace {
 
 /// Visits everything that a value refers to, freezes the tables and checks the functions. A
@@ -262,7 +277,8 @@ private:
     const auto dumped = dump_function(lua_);
     spend_bytes(lua_, 8 * dumped.size()); // many closures can share a large function
     const auto names = [this](std::string_view name) { return unknown_name_of(lua_, name); };
-    if (const auto fault = find_code_fault(dumped, true, names, decimal_fields_))
+    if (const auto fault = find_code_fault(dumped, true, names, decimal_fields_,
+                                           number_upvalues_of(lua_, function)))
       raise_at_line(lua_, fault->line, fault->message);
     for (int i = 1; lua_getupvalue(lua_, function, i) != nullptr; ++i)
       note();

@@ -21,9 +21,11 @@ namespace {
 // and JMP its offset in the 25 bits after the opcode.
 enum opcode : std::uint32_t {
   op_move = 0,
+  op_loadi = 1,
   op_loadf = 2,
   op_loadk = 3,
   op_loadnil = 8,
+  op_getupval = 9,
   op_setupval = 10,
   op_gettabup = 11,
   op_getfield = 14,
@@ -44,6 +46,7 @@ enum opcode : std::uint32_t {
   op_mmbin = 46,
   op_mmbink = 48,
   op_unm = 49,
+  op_len = 52,
   op_close = 54,
   op_jmp = 56,
   op_eq = 57,
@@ -55,6 +58,8 @@ enum opcode : std::uint32_t {
   op_call = 68,
   op_return = 70,
   op_return1 = 72,
+  op_forloop = 73,
+  op_tforloop = 77,
   op_extraarg = 82,
 };
 constexpr std::uint8_t float_constant = 0x13, int_constant = 0x03, short_text = 0x04,
@@ -149,10 +154,8 @@ private:
       into.float_constants.push_back(kind == float_constant);
       if (kind == float_constant || kind == int_constant) take(8);
       into.texts.push_back(kind == short_text || kind == long_text ? text() : std::string());
-      const auto& last = into.texts.back();
-      into.number_constants.push_back(
-          kind == int_constant
-          || (!last.empty() && last.find_first_not_of("-.0123456789") == last.npos));
+      into.number_constants.push_back(kind == int_constant
+                                      || is_number_text(into.texts.back()));
     }
   }
   void read_lines(function_code& into) {
@@ -260,6 +263,75 @@ std::optional<std::string> fault_of_names(const function_code& function, std::si
   return used.member.empty() ? std::nullopt : names(used.name + "." + used.member);
 }
 
+using registers = std::bitset<256>;
+
+bool writes_register(std::uint32_t op) {
+  return !(op == op_setupval || (op >= op_settabup && op <= op_setfield)
+           || (op >= op_mmbin && op <= op_mmbink) || (op >= op_close && op <= op_test)
+           || op == op_extraarg);
+}
+
+/// Where the jump at `at` leads.
+std::size_t jump_target(const function_code& function, std::size_t at) {
+  constexpr std::uint32_t zero_offset = (1 << 24) - 1;
+  return at + 1 + (function.code[at] >> 7) - zero_offset;
+}
+
+/// Finds the registers that certainly hold an integer, or a text that looks like a number, such
+/// as the one into which a function loads `nothing` after `local nothing = 0`. A contract is
+/// refused on this evidence, so it must never be wrong. The tracker therefore forgets all where
+/// two paths of the code join, and trusts no variable that an inner function could assign to.
+class number_tracker {
+public:
+  number_tracker(const function_code& function, const upvalue_set& number_upvalues)
+      : function_(function), number_upvalues_(number_upvalues) {
+    for (std::size_t at = 0; at < function.code.size(); ++at) {
+      const auto op = function.code[at] & 0x7F;
+      if (op == op_jmp) joins_.insert(jump_target(function, at));
+      if (op >= op_forloop && op <= op_tforloop) joins_.insert(at + 1);
+    }
+    for (const auto& inner : function.inner)
+      for (const auto& variable : inner.upvalues)
+        if (variable.in_stack) captured_[variable.index] = true;
+  }
+
+  const registers& numbers() const { return numbers_; }
+
+  /// Call it for each instruction, in order.
+  void advance(std::size_t at) {
+    const auto instruction = function_.code[at];
+    const auto op = instruction & 0x7F, a = instruction >> 7 & 0xFF;
+    if (writes_register(op)) {
+      const bool is_number = yields_number(instruction) && !captured_[a];
+      if (op == op_loadnil || op >= op_call) numbers_ &= ~(~registers() << a);
+      numbers_[a] = is_number;
+    }
+    if (joins_.contains(at + 1)) numbers_.reset();
+  }
+
+private:
+  bool yields_number(std::uint32_t instruction) const {
+    const auto op = instruction & 0x7F, b = instruction >> 16 & 0xFF;
+    return op == op_loadi || op == op_len || (op == op_move && numbers_[b])
+           || (op == op_getupval && number_upvalues_[b])
+           || (op == op_loadk && function_.number_constants[instruction >> 15]);
+  }
+
+  const function_code& function_;
+  const upvalue_set number_upvalues_;
+  std::set<std::size_t> joins_; ///< instructions that a jump or a loop can lead to
+  registers captured_;          ///< variables that inner functions use
+  registers numbers_;
+};
+
+/// The upvalues of `inner` that hold numbers, if `outer` has those of the function around it.
+upvalue_set inherited_numbers(const function_code& inner, const upvalue_set& outer) {
+  upvalue_set numbers;
+  for (std::size_t i = 0; i < inner.upvalues.size(); ++i)
+    numbers[i] = !inner.upvalues[i].in_stack && outer[inner.upvalues[i].index];
+  return numbers;
+}
+
 /// Lua calls __eq only for two values of the same type, so `row.amount == 0` would be false
 /// for each amount. This follows decimals through the registers of one function to find such
 /// comparisons. It reads a loop once, and knows nothing of arguments and upvalues.
@@ -268,9 +340,10 @@ public:
   decimal_tracker(const function_code& function, const field_name_set& decimal_fields)
       : function_(function), decimal_fields_(decimal_fields) {}
 
-  bool equates_with_constant(std::uint32_t instruction) const {
+  bool equates_with_number(std::uint32_t instruction, const registers& numbers) const {
     const auto op = instruction & 0x7F, a = instruction >> 7 & 0xFF,
                b = instruction >> 16 & 0xFF;
+    if (op == op_eq) return (decimals_[a] && numbers[b]) || (numbers[a] && decimals_[b]);
     return decimals_[a] && (op == op_eqi || (op == op_eqk && function_.number_constants[b]));
   }
 
@@ -287,8 +360,6 @@ public:
   }
 
 private:
-  using registers = std::bitset<256>;
-
   void write(std::uint32_t instruction) {
     const auto op = instruction & 0x7F, a = instruction >> 7 & 0xFF;
     const bool is_decimal = yields_decimal(instruction);
@@ -304,20 +375,13 @@ private:
 
   /// A jump is conditional if a comparison or a test comes before it.
   void jump(std::size_t at) {
-    constexpr std::uint32_t zero_offset = (1 << 24) - 1;
     const auto before = at == 0 ? 0 : function_.code[at - 1], op = before & 0x7F;
     auto carried = decimals_;
     const bool jumps_if_nil = (op == op_test || op == op_testset) && (before >> 15 & 1) == 0;
     if (jumps_if_nil) carried[before >> 7 & 0xFF] = false;
-    if (const auto offset = function_.code[at] >> 7; offset >= zero_offset)
-      jump_targets_[at + 1 + offset - zero_offset] |= carried;
+    if (const auto target = jump_target(function_, at); target > at)
+      jump_targets_[target] |= carried;
     if (op < op_eq || op > op_testset) decimals_.reset();
-  }
-
-  static bool writes_register(std::uint32_t op) {
-    return !(op == op_setupval || (op >= op_settabup && op <= op_setfield)
-             || (op >= op_mmbin && op <= op_mmbink) || (op >= op_close && op <= op_test)
-             || op == op_extraarg);
   }
 
   bool yields_decimal(std::uint32_t instruction) const {
@@ -349,17 +413,20 @@ private:
 };
 
 std::optional<code_fault> check(std::vector<const function_code*>& path, bool outside_variables,
-                                const name_check& names, const field_name_set& decimal_fields) {
+                                const name_check& names, const field_name_set& decimal_fields,
+                                const upvalue_set& number_upvalues) {
   const auto& function = *path.back();
   decimal_tracker decimals(function, decimal_fields);
+  number_tracker integers(function, number_upvalues);
   for (std::size_t i = 0; i < function.code.size(); ++i) {
-    if (decimals.equates_with_constant(function.code[i]))
+    if (decimals.equates_with_number(function.code[i], integers.numbers()))
       return code_fault{
           line_of(function, i),
           "this value is a decimal, or has the name of one, and no decimal equals "
           "an integer or a text; convert both sides, as in "
           "decimal(row.amount) == decimal(0)"};
     decimals.advance(i);
+    integers.advance(i);
     if (names)
       if (auto why = fault_of_names(function, i, names))
         return code_fault{line_of(function, i), std::move(*why)};
@@ -379,7 +446,9 @@ std::optional<code_fault> check(std::vector<const function_code*>& path, bool ou
     return code_fault{std::max(function.first_line, 1), "holds a number with a fraction"};
   for (const auto& each : function.inner) {
     path.push_back(&each);
-    if (auto fault = check(path, outside_variables, names, decimal_fields)) return fault;
+    if (auto fault = check(path, outside_variables, names, decimal_fields,
+                           inherited_numbers(each, number_upvalues)))
+      return fault;
     path.pop_back();
   }
   return std::nullopt;
@@ -404,6 +473,10 @@ int append_dump(lua_State*, const void* raw, std::size_t size, void* into) {
 
 } // namespace
 
+bool is_number_text(std::string_view text) {
+  return !text.empty() && text.find_first_not_of("-.0123456789") == text.npos;
+}
+
 std::string dump_function(lua_State* lua) {
   std::string dumped;
   lua_dump(lua, &append_dump, &dumped, 0);
@@ -418,10 +491,11 @@ std::string code_without_place(std::string_view dumped) {
 
 std::optional<code_fault> find_code_fault(std::string_view dumped, bool outside_variables,
                                           const name_check& names,
-                                          const field_name_set& decimal_fields) {
+                                          const field_name_set& decimal_fields,
+                                          const upvalue_set& number_upvalues) {
   const auto whole = dump_reader(dumped).function();
   std::vector path{&whole};
-  return check(path, outside_variables, names, decimal_fields);
+  return check(path, outside_variables, names, decimal_fields, number_upvalues);
 }
 
 } // namespace tallymesh::contracts

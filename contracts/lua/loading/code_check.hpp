@@ -4,6 +4,7 @@
 // of the linked Lua, which check_lua verifies. Pure; one thread.
 #pragma once
 
+#include <bitset>
 #include <functional>
 #include <optional>
 #include <set>
@@ -24,13 +25,20 @@ struct code_fault {
 using name_check = std::function<std::optional<std::string>(std::string_view name)>;
 
 using field_name_set = std::set<std::string_view>;
+/// By the index of the upvalue, from 0.
+using upvalue_set = std::bitset<256>;
+
+/// True for a text that somebody may take for a decimal, such as "12.50".
+bool is_number_text(std::string_view text);
 
 /// Checks a dumped function and all functions inside it. `outside_variables`: also reject
 /// assignments to variables outside the function, as for all functions that remain after
 /// loading. `decimal_fields`: the names that stand for a decimal in `row.NAME`.
+/// `number_upvalues`: the variables outside the function that hold an integer or such a text.
 std::optional<code_fault> find_code_fault(std::string_view dumped, bool outside_variables,
                                           const name_check& names = {},
-                                          const field_name_set& decimal_fields = {});
+                                          const field_name_set& decimal_fields = {},
+                                          const upvalue_set& number_upvalues = {});
 
 /// The instructions and constants of a dumped function and all functions inside it, without
 /// what depends on its place in the file.

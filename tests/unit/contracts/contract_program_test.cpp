@@ -255,6 +255,40 @@ BOOST_AUTO_TEST_CASE(a_decimal_is_not_compared_with_a_constant_that_it_can_never
   }
 }
 
+BOOST_AUTO_TEST_CASE(a_decimal_is_not_compared_with_a_variable_that_holds_an_integer) {
+  const std::string constants = "local nothing, zero = 0, '0.00'; ";
+  for (const std::string bad :
+       {"return row.amount ~= nothing", "return nothing == row.amount",
+        "return row.amount == zero", "local limit = 100000; return row.amount == limit",
+        "return row.amount == #p.id",
+        "local function is_free(r) return r.amount == nothing end; return is_free(row)"}) {
+    const auto loaded = program::make(
+        with_body("local row = ctx.get('orders', 'a'); " + bad, constants), "orders.lua");
+    BOOST_TEST(
+        (!loaded && contains(loaded.error().context, "orders.lua:8: this value is a decimal")),
+        bad);
+  }
+}
+
+BOOST_AUTO_TEST_CASE(a_decimal_can_be_compared_with_a_variable_that_may_hold_a_decimal) {
+  const std::string constants = "local nothing = 0; ";
+  const std::string read_row = "ctx.store('orders', { id = 'a', amount = '0.00', count = 0 }); "
+                               "local row = ctx.get('orders', 'a'); ";
+  for (
+      const std::string good :
+      {"return row.count == nothing", "return row.amount == decimal(nothing)",
+       "return row.amount == (row.amount or nothing)",
+       "local x = 0; if row.count == 0 then x = row.amount end; return row.amount == x",
+       "local x = 0; for _ = 1, 2 do if row.amount == x then return true end; x = row.amount "
+       "end",
+       "local x = 0; while true do if row.amount == x then return true end; x = row.amount end",
+       "local x = 0; local function set() x = row.amount end; set(); return row.amount == x"}) {
+    const auto finished = run(read_row + good, {}, constants);
+    CHECK_DONE(finished);
+    BOOST_TEST((finished.end.returned == value(true)), good);
+  }
+}
+
 BOOST_AUTO_TEST_CASE(comparisons_that_can_be_true_are_accepted_beside_decimals) {
   const std::string read_row = "ctx.store('orders', { id = 'a', amount = '0.00', count = 0 }); "
                                "local row = ctx.get('orders', 'a'); ";
