@@ -28,11 +28,15 @@ std::string genesis_text(const mesh_plan& plan);
 /// `chosen`, or the default if that is 0. The request must have an address. Errors: bad_config.
 result<std::uint16_t> gateway_port_for(const membership::invitation& request,
                                        std::uint16_t chosen);
-/// Replaces the settings that `prepare` has written: other hosts reach the gateway with TLS,
-/// unless the node's address is one of loopback. Returns its URL. Errors: bad_config, storage.
+/// Sets up the gateway of a prepared node: other hosts reach it with TLS, unless the node's
+/// address is one of loopback. An operator may have edited the settings and installed a
+/// certificate since an earlier call, so this changes only what a new address or port needs.
+/// `chosen_port`: 0 for the default. `earlier_address`: of the last call, if any. Returns the
+/// gateway's URL. Errors: bad_config, storage.
 result<std::string> configure_gateway(const std::filesystem::path& directory,
                                       const membership::invitation& own,
-                                      std::uint16_t gateway_port);
+                                      std::uint16_t chosen_port,
+                                      const std::string& earlier_address);
 
 /// `tally node prepare --founder`. `gateway_port` can be 0, for the default.
 exit_code prepare_founder(const std::filesystem::path& mesh,

@@ -1,5 +1,6 @@
 #include "tools/admin/tls.hpp"
 
+#include "configs/document.hpp"
 #include "configs/network.hpp"
 #include "messages/base/bytes.hpp"
 
@@ -73,6 +74,18 @@ result<tls_identity> make_tls_identity(const std::string& host) {
   if (!is_made)
     return make_error(errc::bad_config, "cannot create a TLS certificate for " + host);
   return tls_identity{content_of(*certificate_pem), content_of(*key_pem)};
+}
+
+result<bool> certificate_names(const std::filesystem::path& file, const std::string& host) {
+  TALLYMESH_TRY(const auto pem, configs::read_bounded(file));
+  const openssl_ptr<BIO> input(BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())),
+                               BIO_free_all);
+  const openssl_ptr<X509> certificate(
+      input ? PEM_read_bio_X509(input.get(), nullptr, nullptr, nullptr) : nullptr, X509_free);
+  if (!certificate) return make_error(errc::bad_config, file.string() + " has no certificate");
+  if (configs::ip_address_from_text(host))
+    return X509_check_ip_asc(certificate.get(), host.c_str(), 0) == 1;
+  return X509_check_host(certificate.get(), host.data(), host.size(), 0, nullptr) == 1;
 }
 
 } // namespace tallymesh::tally

@@ -397,46 +397,91 @@ result<std::uint16_t> gateway_port_for(const membership::invitation& request,
   return static_cast<std::uint16_t>(port);
 }
 
+/// Empty if the setting is missing, or is no text.
+static std::string setting_in(const configs::toml_table& settings, std::string_view table,
+                              std::string_view key) {
+  const auto section = std::ranges::find(settings, table, &configs::toml_entry::key);
+  if (section == settings.end()) return "";
+  const auto* entries = std::get_if<configs::toml_table>(&section->held.data);
+  if (entries == nullptr) return "";
+  const auto entry = std::ranges::find(*entries, key, &configs::toml_entry::key);
+  if (entry == entries->end()) return "";
+  const auto* text = std::get_if<std::string>(&entry->held.data);
+  return text == nullptr ? "" : *text;
+}
+
+/// Makes gateway.pem and gateway.key, unless they are for this host already. Earlier files can
+/// be the organisation's own, so they are renamed and not overwritten.
+static result<void> provide_certificate(const fs::path& directory, const std::string& host) {
+  const auto certificate = directory / "gateway.pem", key = directory / "gateway.key";
+  if (const auto fits = certificate_names(certificate, host); fits && *fits && exists(key))
+    return {};
+  TALLYMESH_TRY(const auto tls, make_tls_identity(host));
+  std::string suffix = ".old";
+  while (fs::exists(certificate.string() + suffix) || fs::exists(key.string() + suffix))
+    suffix += ".old";
+  for (const auto& file : {certificate, key}) {
+    if (!exists(file)) continue;
+    fs::rename(file, file.string() + suffix);
+    std::cerr << fmt::format(
+        "warning: {} needs a new certificate; the earlier {} is now {}{}\n", host,
+        file.filename().string(), file.string(), suffix);
+  }
+  TALLYMESH_CHECK(configs::replace_file(key, tls.key));
+  return configs::replace_file(certificate, tls.certificate);
+}
+
 result<std::string> configure_gateway(const fs::path& directory,
                                       const membership::invitation& own,
-                                      std::uint16_t gateway_port) {
+                                      std::uint16_t chosen_port,
+                                      const std::string& earlier_address) {
   using membership::toml_quoted;
   const auto address = *configs::endpoint::from_text(own.address);
-  TALLYMESH_TRY(const auto key, signing_key::load(directory.parent_path() / "operator.key"));
-  auto config = membership::node_toml(own.node, gateway_port)
-                + membership::operator_toml(
-                    "operator", key.public_part(),
-                    membership::operator_may_act(directory.parent_path(), key.public_part()));
-  auto url = "http://127.0.0.1:" + std::to_string(gateway_port);
-  if (!address.is_loopback()) {
-    TALLYMESH_TRY(const auto tls, make_tls_identity(address.host));
-    TALLYMESH_CHECK(configs::replace_file(directory / "gateway.key", tls.key));
-    TALLYMESH_CHECK(configs::replace_file(directory / "gateway.pem", tls.certificate));
+  const auto file = directory / membership::next_config;
+  TALLYMESH_TRY(const auto port, gateway_port_for(own, chosen_port));
+  TALLYMESH_TRY(auto config, configs::read_bounded(file));
+  TALLYMESH_TRY(const auto before, configs::parse_toml(config, file.string()));
+  const auto set = [&](const char* table, const char* key, const std::string& literal) {
+    config = membership::with_setting(std::move(config), table, key, literal);
+  };
+  auto certificate = setting_in(before, "gateway", "tls_certificate");
+  const auto listened = configs::endpoint::from_text(setting_in(before, "gateway", "listen"));
+  const bool has_link_address = !setting_in(before, "link", "listen").empty();
+  // Without link.listen, the earlier call has written the invitation and then failed.
+  const bool is_repeated =
+      own.address == earlier_address && listened && (address.is_loopback() || has_link_address);
+
+  configs::endpoint gateway{"127.0.0.1", port};
+  if (is_repeated) {
+    gateway = {listened->host, chosen_port != 0 ? chosen_port : listened->port};
+  } else if (address.is_loopback()) {
+    if (has_link_address) set("link", "listen", toml_quoted(own.address));
+  } else {
     // On all addresses, because behind NAT a host does not have the one that others use.
-    const auto listen = [&](std::uint16_t port) {
-      const bool is_ipv6 = address.host.find(':') != address.host.npos;
-      return toml_quoted(configs::endpoint{is_ipv6 ? "::" : "0.0.0.0", port}.to_text());
-    };
-    const std::array<std::string, 3> settings[] = {
-        {"gateway", "listen", listen(gateway_port)},
-        {"gateway", "hosts", "[" + toml_quoted(address.host) + "]"},
-        {"gateway", "tls_certificate", toml_quoted("gateway.pem")},
-        {"gateway", "tls_key", toml_quoted("gateway.key")},
-        {"link", "listen", listen(address.port)}};
-    for (const auto& [table, name, literal] : settings)
-      config = membership::with_setting(std::move(config), table, name, literal);
-    url = "https://" + configs::endpoint{address.host, gateway_port}.to_text();
+    gateway.host = address.host.find(':') != address.host.npos ? "::" : "0.0.0.0";
+    set("link", "listen", toml_quoted(configs::endpoint{gateway.host, address.port}.to_text()));
+    set("gateway", "hosts", "[" + toml_quoted(address.host) + "]");
+    if (certificate.empty()) {
+      certificate = "gateway.pem";
+      set("gateway", "tls_certificate", toml_quoted(certificate));
+      set("gateway", "tls_key", toml_quoted("gateway.key"));
+    }
+    if (certificate == "gateway.pem") {
+      TALLYMESH_CHECK(provide_certificate(directory, address.host));
+    }
   }
-  TALLYMESH_CHECK(configs::replace_file(directory / membership::next_config, config));
-  return url;
+  if (gateway != listened) set("gateway", "listen", toml_quoted(gateway.to_text()));
+  TALLYMESH_CHECK(configs::replace_file(file, config));
+  if (!address.is_loopback()) gateway.host = address.host;
+  return (certificate.empty() ? "http://" : "https://") + gateway.to_text();
 }
 
 exit_code prepare_founder(const fs::path& mesh, const membership::invitation& request,
                           std::uint16_t gateway_port, const invocation& args) {
   if (const auto valid = request.check(); !valid) return report(valid.error());
   if (const auto valid = check_name(request); !valid) return report(valid.error());
-  const auto port = gateway_port_for(request, gateway_port);
-  if (!port) return report(port.error());
+  if (const auto port = gateway_port_for(request, gateway_port); !port)
+    return report(port.error());
   // Otherwise its keys and settings would be replaced. `prepare` refuses a genesis itself.
   if (const auto directory = mesh / request.node;
       exists(directory / "node.toml") && !exists(mesh / "genesis.toml"))
@@ -444,9 +489,12 @@ exit_code prepare_founder(const fs::path& mesh, const membership::invitation& re
         make_error(errc::conflict,
                    directory.string()
                        + " has a node of another mesh; choose another name, or move it away"));
+  const auto earlier =
+      membership::read_invitation(membership::invitation_file(mesh, request.node));
   const auto own = membership::prepare(mesh, request);
   if (!own) return report(own.error());
-  const auto url = configure_gateway(mesh / own->node, *own, *port);
+  const auto url =
+      configure_gateway(mesh / own->node, *own, gateway_port, earlier ? earlier->address : "");
   if (!url) return report(url.error());
   const auto file = membership::invitation_file(mesh, own->node).string();
   if (args.json())

@@ -531,8 +531,7 @@ result<std::string> prepare_gateway(const change_options& options, const invitat
   const auto chosen = static_cast<std::uint16_t>(options.gateway_port);
   if (!address || !exists(directory / next_config)) return "";
   if (chosen == 0 && (address->is_loopback() || own.address == earlier)) return "";
-  TALLYMESH_TRY(const auto port, gateway_port_for(own, chosen));
-  return configure_gateway(directory, own, port);
+  return configure_gateway(directory, own, chosen, earlier);
 }
 
 exit_code run_prepare(const change_options& options, const invocation& args) {
