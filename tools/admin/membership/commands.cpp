@@ -4,6 +4,7 @@
 #include "tools/admin/founding.hpp"
 #include "tools/admin/groups.hpp"
 #include "tools/admin/membership/change.hpp"
+#include "tools/admin/tls.hpp"
 #include "tools/common/contract/contract_files.hpp"
 #include "tools/common/contract/encrypted_fields.hpp"
 #include "tools/common/membership/invitation.hpp"
@@ -45,6 +46,19 @@ bool accepts_connections(const configs::endpoint& at) {
   }
   ::freeaddrinfo(found);
   return connected;
+}
+
+/// Peers know a node by its link key, but clients by the names in its certificate. So after a
+/// move the mesh works, while clients can be locked out. Clients may also use another name than
+/// peers do, so we only warn. Empty if the certificate fits, or cannot be read here.
+std::string certificate_warning(const fs::path& node_directory, const std::string& new_host) {
+  const auto config = configs::load_node(node_directory / "node.toml");
+  if (!config || !config->gateway.uses_tls()) return "";
+  const auto fits = certificate_names(config->gateway.tls_certificate, new_host);
+  if (!fits || *fits) return "";
+  return fmt::format("the certificate {} does not name {}, so clients that connect there will "
+                     "refuse it; see \"Add, remove or move a node\" in OPERATIONS.md",
+                     config->gateway.tls_certificate.string(), new_host);
 }
 
 class node_command : public node_change {
@@ -238,6 +252,7 @@ public:
       if (now().voters() > 1 && others_alive() < now().answer.quorum)
         out.refusal = "the mesh would have no quorum while " + name_
                       + " moves; start the missing voters first";
+      out.warning = certificate_warning(directory_, address->host);
       return out;
     };
     if (!show_plan(make_plan)) return false;
