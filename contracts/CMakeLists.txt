@@ -69,7 +69,7 @@ add_library(tallymesh_contracts STATIC
   builtin/mesh/checkpoints.cpp
   builtin/mesh/lifecycle.cpp
   builtin/mesh/membership.cpp
-  builtin/mesh/misfits.cpp
+  builtin/mesh/invalid_rows.cpp
   builtin/mesh/parties.cpp
   builtin/mesh/retention.cpp
   builtin/open_transactions.cpp

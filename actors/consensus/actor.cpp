@@ -15,7 +15,7 @@ struct actor_state : node::machine_state<machine, effect, persist> {
 introspection::consensus_report describe(const actor_state& state) {
   introspection::consensus_report report;
   if (state.machine) report = state.machine->describe(node::now().monotonic_ms);
-  const auto registry = state.context->registry.look();
+  const auto registry = state.context->registry.current();
   report.halted_why = registry.halted;
   report.evidence = registry.consensus.evidence;
   report.effects_waiting = std::ssize(state.effects);
@@ -117,7 +117,7 @@ void flush(self_ptr self) {
                     context.registry.stopped(halt.reason);
                   },
               });
-  auto seen = state.machine->look();
+  auto seen = state.machine->take_snapshot();
   if (!context.is_bootstrapping) state.caught_up_height.reset();
   if (context.is_bootstrapping && seen.is_up_to_date)
     if (const auto done = node::try_end_bootstrap(context, state.caught_up_height); !done)

@@ -232,8 +232,8 @@ void execute(self_ptr self, const std::vector<batch_ptr>& batches) {
   auto final_block = std::move(state.waiting.front());
   state.waiting.pop_front();
   executed_block executed;
-  std::exception_ptr raised; // `look` would report it as an error of the disk
-  const auto read = state.context->ledger->look([&](const storage::ledger_view& stored) {
+  std::exception_ptr raised; // `with_view` would report it as an error of the disk
+  const auto read = state.context->ledger->with_view([&](const storage::ledger_view& stored) {
     const view_tables below(stored, ledger_failed);
     const tables tables{state.ahead,
                         below,

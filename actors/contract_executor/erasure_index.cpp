@@ -37,10 +37,10 @@ bytes plain_row_subject(std::string_view table, bytes_view key) {
 
 /// Goes through the operations of a block beside its receipts. Adds an index entry for each
 /// operation that has not run, and for each row that an operation names but has not changed.
-class mention_finder {
+class index_entry_finder {
 public:
-  mention_finder(storage::ledger_commit& commit, const contracts::contract_set& rules)
-      : result_(*commit.result), rules_(rules), out_(commit.mentions) {}
+  index_entry_finder(storage::ledger_commit& commit, const contracts::contract_set& rules)
+      : result_(*commit.result), rules_(rules), out_(commit.erasure_index_entries) {}
 
   /// For each batch of the block, in order.
   void add(const batch& batch) {
@@ -93,7 +93,7 @@ private:
 
   const execution& result_;
   const contracts::contract_set& rules_;
-  std::vector<storage::mention>& out_;
+  std::vector<storage::erasure_index_entry>& out_;
   std::uint32_t position_ = 0; ///< of the next operation
   std::size_t next_ = 0;       ///< the next receipt
 };
@@ -106,24 +106,26 @@ void add_erasure_records(storage::ledger_commit& commit, const std::vector<batch
     commit.erasures.push_back(history_of(order));
   for (const auto& each : commit.result->receipts) {
     if (!is_erased_refusal(each)) continue;
-    commit.mentions.push_back({subject_of_refusals(), 0, each.height});
-    commit.mentions.push_back({subject_of_refusals({each.lane, each.seq}), 0, each.height});
+    commit.erasure_index_entries.push_back({subject_of_refusals(), 0, each.height});
+    commit.erasure_index_entries.push_back(
+        {subject_of_refusals({each.lane, each.seq}), 0, each.height});
   }
-  mention_finder finder(commit, rules);
+  index_entry_finder finder(commit, rules);
   for (const auto& each : batches)
     finder.add(each->content);
 }
 
-void remove_erased_mentions(storage::ledger_commit& commit,
-                            const std::vector<batch_ptr>& batches,
-                            const contracts::contract_set& rules) {
+void remove_erased_index_entries(storage::ledger_commit& commit,
+                                 const std::vector<batch_ptr>& batches,
+                                 const contracts::contract_set& rules) {
   if (std::ranges::none_of(batches, [](const batch_ptr& each) { return each->erased > 0; }))
     return;
   storage::ledger_commit without_erased;
   without_erased.result = commit.result;
   add_erasure_records(without_erased, batches, rules);
-  const std::set needed(without_erased.mentions.begin(), without_erased.mentions.end());
-  std::erase_if(commit.mentions, [&](const storage::mention& each) {
+  const std::set needed(without_erased.erasure_index_entries.begin(),
+                        without_erased.erasure_index_entries.end());
+  std::erase_if(commit.erasure_index_entries, [&](const storage::erasure_index_entry& each) {
     return subject_kind{each.subject.front()} == subject_kind::hashed_row
            && !needed.contains(each);
   });

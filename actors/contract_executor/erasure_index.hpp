@@ -6,8 +6,8 @@
 // change, so its history does not have this operation. But the person's data is in the batch.
 // Without the index, an erasure would have to read all batches ever stored, or leave that copy.
 //
-// An entry (storage::mention) maps a subject, such as a row, to a batch. It may name a batch in
-// vain, because the erasure checks each operation there.
+// An entry (storage::erasure_index_entry) maps a subject, such as a row, to a batch. It may
+// name a batch in vain, because the erasure checks each operation there.
 #pragma once
 
 #include "actors/machines/contract_executor/named_row.hpp"
@@ -23,19 +23,19 @@ inline bool is_erased_refusal(const receipt& executed) {
   return !executed.ok() && executed.events_erased;
 }
 
-/// Sets `erasures` and `mentions` from the result of the block. `batches`: those of the block,
-/// in order. `rules`: in force after it.
+/// Sets `erasures` and `erasure_index_entries` from the result of the block. `batches`: those
+/// of the block, in order. `rules`: in force after it.
 void add_erasure_records(storage::ledger_commit& commit, const std::vector<batch_ptr>& batches,
                          const contracts::contract_set& rules);
 
 /// For batches from which arguments were erased after `commit` got its index entries. Removes
 /// the entries for rows that only the erased operations named, because the key of such a row
 /// can itself be an erased value.
-void remove_erased_mentions(storage::ledger_commit& commit,
-                            const std::vector<batch_ptr>& batches,
-                            const contracts::contract_set& rules);
+void remove_erased_index_entries(storage::ledger_commit& commit,
+                                 const std::vector<batch_ptr>& batches,
+                                 const contracts::contract_set& rules);
 
-// The subjects of storage::mention.
+// The subjects of storage::erasure_index_entry.
 
 /// Operations that name this row, and have not changed it.
 std::array<bytes, 2> subjects_of_row(std::string_view table, bytes_view key);

@@ -102,7 +102,7 @@ void erase_batches(const block_orders& orders, const contracts::contract_set& ru
 bool with_tables(const node::context& context,
                  const std::function<void(const contracts::table_source&)>& use) {
   bool has_orders = false;
-  const auto done = context.ledger->look([&](const storage::ledger_view& stored) {
+  const auto done = context.ledger->with_view([&](const storage::ledger_view& stored) {
     has_orders = node::value_or_end(stored.records(contracts::erased_rows_table), "ledger") > 0;
     if (has_orders) use(contract_executor::view_tables(stored, orders_failed));
   });
@@ -114,7 +114,7 @@ bool with_tables(const node::context& context,
 
 bool lacks_only_ordered_rows(const node::context& context,
                              std::span<const verified_block> blocks) {
-  const auto rules = context.in_force.look();
+  const auto rules = context.in_force.current();
   bool is_covered = true;
   const auto is_erased = [](const change& each) {
     return each.before_erased || each.after_erased;
@@ -134,7 +134,7 @@ bool lacks_only_ordered_rows(const node::context& context,
 }
 
 void erase_ordered(const node::context& context, std::span<verified_block> blocks) {
-  const auto rules = context.in_force.look();
+  const auto rules = context.in_force.current();
   with_tables(context, [&](const contracts::table_source& tables) {
     std::set<operation_name> origins;
     // The newest first, because a deferred operation is in the batches of an earlier block.

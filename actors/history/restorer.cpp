@@ -83,7 +83,7 @@ void restorer::store(std::vector<verified_block> blocks) {
   const auto no_erasure = catalogue.lock_for_restoring();
   const auto missing = node::value_or_end(catalogue.missing_from(item_.number), "ledger");
   if (!missing || missing->first != item_.number) return; // given up meanwhile
-  const auto rules = context_.in_force.look();
+  const auto rules = context_.in_force.current();
   std::vector<storage::ledger_commit> commits;
   for (auto& each : blocks) {
     // The order matters. The indexes also need what is about to be erased from the batches, so
@@ -99,7 +99,7 @@ void restorer::store(std::vector<verified_block> blocks) {
   }
   erase_ordered(context_, blocks);
   for (std::size_t i = 0; i < blocks.size(); ++i)
-    contract_executor::remove_erased_mentions(commits[i], blocks[i].batches, *rules);
+    contract_executor::remove_erased_index_entries(commits[i], blocks[i].batches, *rules);
   std::vector<batch_ptr> batches;
   for (const auto& each : blocks) {
     stored_bytes_ += each.block->body.size();

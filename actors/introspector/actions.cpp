@@ -105,7 +105,7 @@ static void make_fault(const requester& requester, const fault_arguments& argume
   if (action != "cut" && action != "heal")
     return requester.refuse("is " + configs::in_quotes(action)
                             + ", expected: cut PEER [for 10s], or heal PEER");
-  const auto index = state.context->in_force.look()->mesh().index_of(peer);
+  const auto index = state.context->in_force.current()->mesh().index_of(peer);
   if (!index || *index == state.context->self())
     return requester.refuse("there is no peer " + configs::in_quotes(peer));
   const bool cuts = action == "cut";

@@ -71,13 +71,13 @@ hello_report hello(const node::context& context, const configs::node_operator& i
   out.version = this_release().name;
   out.operator_name = identity.name;
   out.role = to_string(identity.role);
-  const auto rules = context.in_force.look();
+  const auto rules = context.in_force.current();
   for (const auto& each : rules->mesh().parties) // also hosted ones: the position is the number
     out.nodes.push_back({.name = each.name,
                          .role = std::string(to_string(each.role)),
                          .address = each.address,
                          .link_key = each.link_key.hex()});
-  out.height = context.registry.look().height;
+  out.height = context.registry.current().height;
   if (const auto& plans = context.genesis().recoveries; !plans.empty())
     out.recovery = plans.back().fingerprint();
   return out;
@@ -157,7 +157,7 @@ static std::vector<open_erasure_report> open_erasures(const node::context& conte
   using contracts::erasure::place_state;
   constexpr std::size_t max_reports = 10, max_names_bytes = 2000;
   const auto open =
-      node::erasure_reader(*context.ledger, context.in_force.look()).open_operations();
+      node::erasure_reader(*context.ledger, context.in_force.current()).open_operations();
   std::vector<open_erasure_report> reports;
   if (!open) return reports;
   for (const auto& operation : *open) {
@@ -180,7 +180,7 @@ static std::vector<open_erasure_report> open_erasures(const node::context& conte
 
 static std::vector<copy_report> copies_out_of_step(const node::context& context) {
   constexpr std::size_t max_reports = 200;
-  const auto rules = context.in_force.look();
+  const auto rules = context.in_force.current();
   const auto& name = context.config.node;
   const auto viewer = contracts::principal_named(rules->mesh(), name, "admin@" + name);
   const auto list = node::list_copies(
@@ -203,7 +203,7 @@ static std::vector<copy_report> copies_out_of_step(const node::context& context)
 
 tree_report tree(const node::context& context) {
   tree_report out;
-  const auto registry = context.registry.look();
+  const auto registry = context.registry.current();
   out.node = context.config.node;
   out.now_ms = node::now().wall_ms;
   out.started_ms = context.started.wall_ms;
@@ -400,7 +400,7 @@ result<rows_report> rows(const node::context& context, const rows_arguments& arg
 
 contracts_report contracts(const node::context& context) {
   contracts_report out;
-  const auto rules = context.in_force.look();
+  const auto rules = context.in_force.current();
   for (const auto& [name, entry] : rules->contracts()) {
     const auto& each = entry.declared;
     auto& contract = out.contracts.emplace_back();
@@ -431,7 +431,7 @@ evidence_report evidence(const node::context& context, std::int64_t limit) {
     each.first_digest = read->first.subject.short_hex();
     each.second_digest = read->second.subject.short_hex();
   }
-  const auto registry = context.registry.look();
+  const auto registry = context.registry.current();
   out.seen = registry.consensus.evidence + registry.mempool.evidence;
   out.file = context.evidence->file().string();
   return out;
@@ -470,7 +470,7 @@ result<bool> find_in_batches(const node::context& context, const storage::ledger
                              const operation_id& id, operation_report& out) {
   constexpr std::size_t max_bytes = 8 * 1024 * 1024, max_batches = 256;
   std::size_t bytes_left = max_bytes, batches_left = max_batches;
-  const auto seen = context.registry.look().mempool;
+  const auto seen = context.registry.current().mempool;
   for (const auto& lane : seen.lanes) {
     const auto& tip = lane.stored;
     const auto final_seq = tip.lane < head.full_cut.size() ? head.full_cut[tip.lane].seq : 0;

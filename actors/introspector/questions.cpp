@@ -116,13 +116,13 @@ void ask_operation(const requester& requester, const operation_arguments& argume
     return requester.refuse("is " + configs::in_quotes(text)
                             + ", expected the id of an operation: 32 hexadecimal characters");
   auto& session = self->state.sessions.at(requester.session);
-  if (std::exchange(session.looks_for_operation, true))
+  if (std::exchange(session.is_searching_operation, true))
     return requester.refuse("another search for an operation is running; try again");
   const auto then = [=](std::optional<bool> waits) {
     const charged cost(self);
     if (const auto at = self->state.sessions.find(requester.session);
         at != self->state.sessions.end())
-      at->second.looks_for_operation = false;
+      at->second.is_searching_operation = false;
     auto found = find_operation(*self->state.context, *id);
     if (!found) return requester.refuse(found.error().context);
     if (found->where.empty()) {

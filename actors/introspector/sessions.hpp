@@ -26,7 +26,7 @@ struct session {
   token_bucket questions{200, 200}, actions{20, 20};
   std::deque<introspection::question> waiting;
   hidden_places hidden;
-  bool looks_for_operation = false; ///< one at a time, because it may read megabytes
+  bool is_searching_operation = false; ///< one at a time, because it may read megabytes
 };
 
 /// A question with several answers: `logs --follow` or `trace`.

@@ -106,7 +106,7 @@ void flush(self_ptr self) {
   for (const auto& each : commits)
     if (const auto same = node::check_trusted(*state.context, *epoch, *each.block); !same)
       node::end_process(same.error(), "epoch");
-  const auto rules_before = state.context->in_force.look();
+  const auto rules_before = state.context->in_force.current();
   const auto has_added_run = state.context->ledger->append(
       commits, std::bind_front(is_searched, std::cref(*rules_before)),
       dropped_indexes(*rules_before));
@@ -149,7 +149,7 @@ void flush(self_ptr self) {
   if (const auto& last = *commits.back().block; last.content.is_recovery())
     spdlog::warn("the recovery {} takes effect", last.id.fingerprint());
   if (commits.back().handover) begin_epoch(self);
-  if (commits.back().handover || state.context->in_force.look() != rules_before)
+  if (commits.back().handover || state.context->in_force.current() != rules_before)
     self->send(caf::actor_cast<caf::actor>(wired.supervisor), node::members_atom::value);
 }
 

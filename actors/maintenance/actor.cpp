@@ -27,7 +27,7 @@ using poll_atom = caf::atom_constant<caf::atom("poll")>;
 using rested_atom = caf::atom_constant<caf::atom("rested")>;
 
 /// The most operations that one task returns in one pass.
-constexpr std::size_t looked_at_once = 256;
+constexpr std::size_t max_pending_per_run = 256;
 
 /// Pause before the maintenance actor checks again whether the node has caught up.
 constexpr std::int64_t behind_retry_ms = 200;
@@ -38,9 +38,9 @@ struct actor_state {
   node::context_ptr context;
   node::wiring_ptr wired;
   std::optional<class machine> machine;
-  std::vector<duty> duties;
+  std::vector<task> tasks;
   std::vector<bool> due;     ///< for each task, whether it must be checked
-  std::vector<bool> resting; ///< for each task, see duty::rests
+  std::vector<bool> resting; ///< for each task, see task::rests
   node::alarm alarm;
   std::optional<contracts::node_role>
       acts_as;             ///< at the last check; none: it submitted nothing
@@ -50,7 +50,7 @@ struct actor_state {
 };
 value_map describe(const actor_state& state) {
   value_map out;
-  put(out, "duties", value(static_cast<std::int64_t>(state.duties.size())));
+  put(out, "tasks", value(static_cast<std::int64_t>(state.tasks.size())));
   put(out, "due",
       value(static_cast<std::int64_t>(std::count(state.due.begin(), state.due.end(), true))));
   return out;
@@ -66,7 +66,7 @@ settings machine_settings(const node::context& context) {
 }
 
 /// Schedules a pass. It is queued behind the waiting messages, so that it covers many blocks.
-void look_soon(self_ptr self) {
+void run_tasks_soon(self_ptr self) {
   auto& state = self->state;
   if (std::exchange(state.flush_due, true)) return;
   self->send(self, node::flush_atom::value);
@@ -106,9 +106,9 @@ void set_alarm(self_ptr self) {
   auto& state = self->state;
   const auto now = node::now();
   std::optional<std::int64_t> next;
-  if (const auto at = state.machine->look_at_ms())
+  if (const auto at = state.machine->next_run_ms())
     next = now.monotonic_ms + std::max<std::int64_t>(*at - now.wall_ms, 100);
-  for (const auto& each : state.duties)
+  for (const auto& each : state.tasks)
     if (const auto at_ms = each.resume_at_ms()) next = std::min(next.value_or(*at_ms), *at_ms);
   if (next) state.alarm.set(self, *next, now.monotonic_ms);
 }
@@ -120,13 +120,13 @@ void continue_after(self_ptr self, std::int64_t pause_ms) {
 
 bool is_behind(const node::context& context) {
   const auto epoch = context.epoch();
-  return context.registry.look().consensus.catching_up
+  return context.registry.current().consensus.catching_up
          || epoch->newest.epoch > epoch->members.epoch;
 }
 
 /// None if the tables do not have this node with its link key, or it has retired.
 std::optional<contracts::mesh_facts::party> own_entry(const node::context& context) {
-  const auto rules = context.in_force.look();
+  const auto rules = context.in_force.current();
   const auto& all = rules->mesh().parties;
   if (context.self() >= all.size()) return std::nullopt;
   const auto& local_member = all[context.self()];
@@ -139,36 +139,37 @@ std::optional<contracts::mesh_facts::party> own_entry(const node::context& conte
 void continue_unfinished(self_ptr self) {
   auto& state = self->state;
   state.continue_due = false;
-  for (std::size_t i = 0; i < state.duties.size(); ++i)
-    if (state.duties[i].is_unfinished()) state.due[i] = true;
-  look_soon(self);
+  for (std::size_t i = 0; i < state.tasks.size(); ++i)
+    if (state.tasks[i].is_unfinished()) state.due[i] = true;
+  run_tasks_soon(self);
 }
 
 void poll(self_ptr self) {
   auto& state = self->state;
-  for (std::size_t i = 0; i < state.duties.size(); ++i)
-    if (state.duties[i].is_polled) state.due[i] = true;
-  if (state.wired) look_soon(self);
+  for (std::size_t i = 0; i < state.tasks.size(); ++i)
+    if (state.tasks[i].is_polled) state.due[i] = true;
+  if (state.wired) run_tasks_soon(self);
   self->delayed_send(self, std::chrono::seconds(1), poll_atom::value);
 }
 
 /// Keeps a task from running for as long as it has just worked, and `more_ms` longer.
-void rest(self_ptr self, std::uint32_t duty, std::int64_t began_ms, std::int64_t more_ms = 1) {
+void rest(self_ptr self, std::uint32_t task_index, std::int64_t began_ms,
+          std::int64_t more_ms = 1) {
   const std::chrono::milliseconds pause(node::now().monotonic_ms - began_ms + more_ms);
-  self->state.resting[duty] = true;
-  self->delayed_send(self, pause, rested_atom::value, duty);
+  self->state.resting[task_index] = true;
+  self->delayed_send(self, pause, rested_atom::value, task_index);
 }
 
-void end_rest(self_ptr self, std::uint32_t duty) {
+void end_rest(self_ptr self, std::uint32_t task_index) {
   auto& state = self->state;
-  state.resting[duty] = false;
-  if (state.duties[duty].is_unfinished()) state.due[duty] = true;
-  if (state.due[duty]) look_soon(self);
+  state.resting[task_index] = false;
+  if (state.tasks[task_index].is_unfinished()) state.due[task_index] = true;
+  if (state.due[task_index]) run_tasks_soon(self);
 }
 
 /// One pass: runs the tasks that are due, and submits their operations. A task that fails
 /// because of the archive is tried again later. Any other error ends the process.
-void look(self_ptr self) {
+void run_due_tasks(self_ptr self) {
   auto& state = self->state;
   state.flush_due = false;
   const auto& context = *state.context;
@@ -182,33 +183,34 @@ void look(self_ptr self) {
   const auto role = local_member ? std::optional(local_member->role) : std::nullopt;
   if (std::exchange(state.acts_as, role) != role) state.due.assign(state.due.size(), true);
   // Only a pass that runs every task can tell which operations no task wants any more.
-  const bool all_look = std::find(state.due.begin(), state.due.end(), false) == state.due.end()
-                        && std::ranges::count(state.resting, true) == 0;
-  for (std::size_t i = 0; i < state.duties.size(); ++i) {
+  const bool all_tasks_run =
+      std::find(state.due.begin(), state.due.end(), false) == state.due.end()
+      && std::ranges::count(state.resting, true) == 0;
+  for (std::size_t i = 0; i < state.tasks.size(); ++i) {
     if (!state.due[i] || state.resting[i]) continue;
     state.due[i] = false;
-    const bool submits = local_member && state.duties[i].is_for(*local_member);
-    if (!submits && !state.duties[i].has_local_work) continue;
-    const auto duty_began_ms = node::now().monotonic_ms;
-    const auto owed = state.duties[i].look(context, submits ? looked_at_once : 0);
-    if (!owed && storage::is_archived(owed.error())) {
+    const bool submits = local_member && state.tasks[i].is_for(*local_member);
+    if (!submits && !state.tasks[i].has_local_work) continue;
+    const auto task_began_ms = node::now().monotonic_ms;
+    const auto pending = state.tasks[i].run(context, submits ? max_pending_per_run : 0);
+    if (!pending && storage::is_archived(pending.error())) {
       state.due[i] = true;
-      rest(self, static_cast<std::uint32_t>(i), duty_began_ms, archive_retry_ms);
+      rest(self, static_cast<std::uint32_t>(i), task_began_ms, archive_retry_ms);
       continue;
     }
-    if (state.duties[i].rests) rest(self, static_cast<std::uint32_t>(i), duty_began_ms);
-    if (!owed) node::end_process(owed.error(), state.duties[i].name);
+    if (state.tasks[i].rests) rest(self, static_cast<std::uint32_t>(i), task_began_ms);
+    if (!pending) node::end_process(pending.error(), state.tasks[i].name);
     submit(self, state.machine->take(
-                     *owed, [&](const operation_id& id) { return fate_of(context, id); },
+                     *pending, [&](const operation_id& id) { return fate_of(context, id); },
                      node::now().wall_ms));
   }
-  if (all_look) state.machine->forget_stale(node::now().wall_ms);
+  if (all_tasks_run) state.machine->forget_stale(node::now().wall_ms);
   for (const auto& [action, why] : state.machine->take_given_up())
     spdlog::error("this node's own operation for {} was refused: {}", action,
                   describe(why.result));
   set_alarm(self);
   // Rests as long as it has worked, so that a long task takes at most half a core.
-  if (local_member && std::ranges::any_of(state.duties, [](const duty& x) {
+  if (local_member && std::ranges::any_of(state.tasks, [](const task& x) {
         return !x.rests && x.is_unfinished();
       }))
     continue_after(self, node::now().monotonic_ms - began_ms + 1);
@@ -229,33 +231,33 @@ void learn(self_ptr self, const execution& block) {
     return std::ranges::any_of(block.changes,
                                [&](const change& each) { return each.table == table; });
   };
-  for (std::size_t i = 0; i < state.duties.size(); ++i) {
-    if (!has_gap && std::ranges::none_of(state.duties[i].tables, has_changed)
-        && !state.duties[i].has_work_in(block))
+  for (std::size_t i = 0; i < state.tasks.size(); ++i) {
+    if (!has_gap && std::ranges::none_of(state.tasks[i].tables, has_changed)
+        && !state.tasks[i].has_work_in(block))
       continue;
-    state.duties[i].on_change();
+    state.tasks[i].on_change();
     any = state.due[i] = true;
   }
-  if (any) look_soon(self);
+  if (any) run_tasks_soon(self);
 }
 
 void pass_on(self_ptr self, const background::event& happened) {
   auto& state = self->state;
-  for (std::size_t i = 0; i < state.duties.size(); ++i) {
-    if (!state.duties[i].receive) continue;
-    state.duties[i].receive(happened);
+  for (std::size_t i = 0; i < state.tasks.size(); ++i) {
+    if (!state.tasks[i].receive) continue;
+    state.tasks[i].receive(happened);
     state.due[i] = true;
   }
-  look_soon(self);
+  run_tasks_soon(self);
 }
 
 caf::behavior behaviour(self_ptr self, node::context_ptr context) {
   auto& state = self->state;
   state.context = std::move(context);
   state.machine.emplace(machine_settings(*state.context));
-  state.duties = duties_of(*state.context);
-  state.due.assign(state.duties.size(), true);
-  state.resting.assign(state.duties.size(), false);
+  state.tasks = tasks_of(*state.context);
+  state.due.assign(state.tasks.size(), true);
+  state.resting.assign(state.tasks.size(), false);
   node::prepare_for_wiring(self);
   storage::allow_archive_reads();
   poll(self);
@@ -272,22 +274,22 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
       [=](node::alarm_atom, std::int64_t at_ms) {
         auto& now_state = self->state;
         if (!now_state.alarm.rang(self, at_ms, node::now().monotonic_ms)) return;
-        now_state.due.assign(now_state.duties.size(), true);
-        look_soon(self);
+        now_state.due.assign(now_state.tasks.size(), true);
+        run_tasks_soon(self);
       },
       [=](node::epoch_atom) { // or the vote key is lost
         self->state.due.assign(self->state.due.size(), true);
-        look_soon(self);
+        run_tasks_soon(self);
       },
       [=](const background::archive_changed& archive) { pass_on(self, archive); },
       [=](node::tokens_atom) {
         self->state.due.assign(self->state.due.size(), true);
-        if (self->state.wired) look_soon(self);
+        if (self->state.wired) run_tasks_soon(self);
       },
-      [=](node::flush_atom) { look(self); },
+      [=](node::flush_atom) { run_due_tasks(self); },
       [=](continue_atom) { continue_unfinished(self); },
       [=](poll_atom) { poll(self); },
-      [=](rested_atom, std::uint32_t duty) { end_rest(self, duty); },
+      [=](rested_atom, std::uint32_t task_index) { end_rest(self, task_index); },
   };
 }
 

@@ -96,7 +96,7 @@ void flush(self_ptr self) {
                   },
                   [&](auto& x) { self->send(state.wired->core.consensus, std::move(x)); },
               });
-  auto seen = state.machine->look();
+  auto seen = state.machine->take_snapshot();
   if (!seen.own_lane_in_doubt) state.lasting->own_lane_in_doubt = false;
   context.registry.set(std::move(seen));
 }

@@ -30,7 +30,7 @@ add_library(tallymesh_node STATIC
   ../maintenance/attestations/confirm_deliveries.cpp
   ../maintenance/attestations/expire_transactions.cpp
   ../maintenance/attestations/report_copies.cpp
-  ../maintenance/duties.cpp
+  ../maintenance/tasks.cpp
   ../maintenance/keys/keeping_keys.cpp
   ../maintenance/keys/taking_part.cpp
   ../maintenance/keys/voiding_tokens.cpp

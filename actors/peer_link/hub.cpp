@@ -509,7 +509,7 @@ bool hub::take_hello(connection& connection, bytes_view body) {
   if (peer != nullptr) {
     if (const auto why = check_fence(*peer, theirs.plan); !why.empty())
       return refuse(connection, "recovery", why), false;
-    look_for_twin(connection, *peer);
+    detect_twin(connection, *peer);
   }
   if (!connection.is_probe) return come_up(connection);
   if (connection.dialed) return true; // the other side may still report a twin

@@ -127,7 +127,7 @@ private:
   std::chrono::milliseconds probe_interval() const;
   steady_clock::time_point twin_expiry() const;
   void send_probes();
-  void look_for_twin(connection& connection, peer_session& peer);
+  void detect_twin(connection& connection, peer_session& peer);
 
   // The links of all nodes, see link_reports.cpp
   void report_links();

@@ -32,7 +32,7 @@ void hub::send_probes() {
 /// Called with each hello of a peer. A new process alone means nothing, because the peer may
 /// have restarted. But after a restart, the former process never comes back. So if we see
 /// process A, then B, and then A again, both are running.
-void hub::look_for_twin(connection& connection, peer_session& peer) {
+void hub::detect_twin(connection& connection, peer_session& peer) {
   // A probe does not replace the link, so the process of the link is still there.
   const bool link_has_returned = peer.link != nullptr && peer.has_returned(peer.link->process);
   if (!peer.has_returned(connection.process) && !link_has_returned) return;

@@ -19,7 +19,7 @@ result<void> require_bootstrap(const configs::node_config& config) {
 /// Whether a block up to `through` has ordered an erasure that this node has not carried out.
 static result<bool> has_pending_erasures(const context& node, block_height through) {
   namespace erasure = contracts::erasure;
-  const auto rules = node.in_force.look();
+  const auto rules = node.in_force.current();
   const auto& orders = *rules->find_table(erasure::orders_table);
   TALLYMESH_TRY(const auto erased_through, node.ledger->erasures.erased_through());
   if (erased_through >= through) return false;
@@ -66,7 +66,8 @@ result<void> try_end_bootstrap(context& node, std::optional<block_height>& caugh
   std::error_code ignored; // the node would only bootstrap again after its next start
   std::filesystem::remove(bootstrap_file(node.config), ignored);
   node.is_bootstrapping = false;
-  spdlog::info("caught up at height {}; this node serves clients", node.registry.look().height);
+  spdlog::info("caught up at height {}; this node serves clients",
+               node.registry.current().height);
   return {};
 }
 

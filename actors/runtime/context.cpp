@@ -20,8 +20,8 @@
 namespace tallymesh::node {
 
 void status_registry::set(consensus::snapshot snapshot) {
-  if (snapshot.level_ms > level_ms_.load())
-    level_ms_ = *snapshot.level_ms; // a new epoch begins without one
+  if (snapshot.in_sync_at_ms > in_sync_at_ms_.load())
+    in_sync_at_ms_ = *snapshot.in_sync_at_ms; // a new epoch begins without one
   const std::lock_guard guard(lock_);
   if (snapshot.head) head_ = snapshot.head;
   view_.consensus = std::move(snapshot);
@@ -74,13 +74,13 @@ void status_registry::observes(std::string_view why) {
   view_.observing = why;
 }
 
-status_registry::view status_registry::look() const {
+status_registry::view status_registry::current() const {
   const std::lock_guard guard(lock_);
   return view_;
 }
 
-std::optional<std::int64_t> status_registry::level_ms() const {
-  const auto at_ms = level_ms_.load();
+std::optional<std::int64_t> status_registry::in_sync_at_ms() const {
+  const auto at_ms = in_sync_at_ms_.load();
   return at_ms < 0 ? std::nullopt : std::optional(at_ms);
 }
 
@@ -101,7 +101,7 @@ void contract_registry::stored(block_height through) {
     set_ = std::move(coming_.front().second);
 }
 
-contracts::contract_set_ptr contract_registry::look() const {
+contracts::contract_set_ptr contract_registry::current() const {
   const std::lock_guard guard(lock_);
   return set_;
 }
@@ -125,13 +125,13 @@ void end_process(const error& why, std::string_view where) {
 }
 
 std::optional<digest> context::sealed() const {
-  const auto rules = in_force.look();
+  const auto rules = in_force.current();
   const auto& newest = rules->mesh().newest;
   return newest.epoch > epoch()->members.epoch ? std::optional(newest.id()) : std::nullopt;
 }
 
 std::string context::name_of(node_index node) const {
-  const auto rules = in_force.look();
+  const auto rules = in_force.current();
   if (node < rules->mesh().parties.size()) return rules->mesh().parties[node].name;
   const auto known = epoch();
   if (const auto* voter = known->newest.find(node)) return voter->name;
@@ -139,7 +139,7 @@ std::string context::name_of(node_index node) const {
 }
 
 std::optional<contracts::node_role> context::role_of(node_index node) const {
-  const auto rules = in_force.look();
+  const auto rules = in_force.current();
   const auto& all = rules->mesh().parties;
   return node < all.size() && all[node].has_node() ? std::optional(all[node].role)
                                                    : std::nullopt;
@@ -176,10 +176,11 @@ result<block_height> context::horizon(std::string_view name) const {
 
 std::optional<std::chrono::milliseconds> context::stale_for() const {
   using std::chrono::milliseconds;
-  const auto level_ms = registry.level_ms();
-  const milliseconds age(now().monotonic_ms - level_ms.value_or(started.monotonic_ms));
+  const auto in_sync_at_ms = registry.in_sync_at_ms();
+  const milliseconds age(now().monotonic_ms - in_sync_at_ms.value_or(started.monotonic_ms));
   // Two status messages in a row may be lost or late.
-  if (level_ms && age <= milliseconds(2000) + 2 * config.consensus.delta) return std::nullopt;
+  if (in_sync_at_ms && age <= milliseconds(2000) + 2 * config.consensus.delta)
+    return std::nullopt;
   return age;
 }
 
@@ -259,10 +260,10 @@ introspection::upgrade_report context::upgrade() const {
 node_status context::status() const {
   const auto current = epoch();
   const auto& nodes = current->nodes;
-  const auto rules = in_force.look();
+  const auto rules = in_force.current();
   const auto* local_member =
       self() < rules->mesh().parties.size() ? &rules->mesh().parties[self()] : nullptr;
-  auto reported = registry.look();
+  auto reported = registry.current();
   const auto at = now();
   node_status status;
   status.node = config.node;

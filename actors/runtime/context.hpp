@@ -61,7 +61,7 @@ public:
     std::string halted, observing;                             ///< the reason; empty if not
     std::string clock; ///< what is wrong with this node's clock; empty if nothing
   };
-  view look() const;
+  view current() const;
   /// S37.4: the newest since the start, also of an earlier epoch; null if there was none.
   proofs::head_ptr signed_head() const;
 
@@ -69,11 +69,11 @@ public:
   /// Of the last block whose rows and contracts are visible.
   block_height height() const { return height_; }
   /// S36.1, on the monotonic clock. None until a quorum has reported since the start.
-  std::optional<std::int64_t> level_ms() const;
+  std::optional<std::int64_t> in_sync_at_ms() const;
 
 private:
   std::atomic<block_height> height_ = 0;
-  std::atomic<std::int64_t> level_ms_ = -1;
+  std::atomic<std::int64_t> in_sync_at_ms_ = -1;
   mutable std::mutex lock_;
   view view_;
   proofs::head_ptr head_;
@@ -95,7 +95,7 @@ public:
   /// Called by the ledger writer before it notifies others.
   void stored(block_height through);
 
-  contracts::contract_set_ptr look() const;
+  contracts::contract_set_ptr current() const;
 
 private:
   mutable std::mutex lock_; // guards all below
@@ -176,10 +176,10 @@ struct context {
 
   node_index self() const { return config.self; }
   const configs::genesis& genesis() const { return config.mesh; }
-  epoch_ptr epoch() const { return epochs.look(); }
+  epoch_ptr epoch() const { return epochs.current(); }
   /// As the stored tables have it.
   std::shared_ptr<const contracts::mesh_facts> mesh() const {
-    const auto rules = in_force.look();
+    const auto rules = in_force.current();
     return {rules, &rules->mesh()};
   }
   /// The next voter set, once the stored tables have it (S21).

@@ -148,7 +148,7 @@ std::vector<linked_node> linked_nodes(const context& node) {
     if (number != node.self()) out.push_back({number, peer.name, address, peer.link_key, role});
   };
   const auto epoch = node.epoch();
-  const auto rules = node.in_force.look();
+  const auto rules = node.in_force.current();
   const auto& mesh = rules->mesh();
   if (epoch->newest.epoch > mesh.newest.epoch) { // the tables name former keys and addresses
     for (const auto& each : epoch->newest.voters)

@@ -36,7 +36,7 @@ using epoch_ptr = std::shared_ptr<const epoch_state>;
 
 class epoch_registry {
 public:
-  epoch_ptr look() const {
+  epoch_ptr current() const {
     const std::lock_guard guard(lock_);
     return now_;
   }

@@ -18,7 +18,7 @@
 
 namespace tallymesh::contracts {
 
-static constexpr std::string_view misfits_table = "mesh.misfits";
+static constexpr std::string_view invalid_rows_table = "mesh.misfits";
 
 bool read_rights::is_in_scope(const table& declared) const {
   return reader.scopes.allows(permission::read, declared.contract_name());
@@ -237,7 +237,7 @@ const visible_rows::key_rights& visible_rows::rights_on(bytes_view key, const va
 bool visible_rows::is_own(change_place created) {
   // Whoever has sent the last vote or the step has only caused such a row, which is about the
   // data of others.
-  if (table_.full_name == misfits_table) return false;
+  if (table_.full_name == invalid_rows_table) return false;
   if (last_own_.first != created) last_own_ = {created, rights_.is_author(created, reader_)};
   return last_own_.second;
 }
@@ -259,7 +259,7 @@ bool visible_rows::concerns_reader(const value_map& row) const {
   const bool is_delivery = name == distribution::deliveries_table;
   const bool is_entry = name == "settlement.entries";
   const bool is_erasure = name == "erasure.erasures";
-  if (!is_delivery && !is_entry && !is_erasure && name != misfits_table) return false;
+  if (!is_delivery && !is_entry && !is_erasure && name != invalid_rows_table) return false;
   const auto& recipient = text_in(row, "account");
   if (is_delivery && text_in(row, "party") == reader_.party
       && (recipient.empty() || recipient == reader_.account)) {

@@ -115,7 +115,7 @@ std::uint64_t linking_gas(const contract_set& rules, const contract& next) {
 /// One activation. Each step returns the first fault that it finds.
 class activation {
 public:
-  activation(transaction& tx, on_misfit then) : tx_(tx), on_misfit_(then) {}
+  activation(transaction& tx, on_invalid_row then) : tx_(tx), on_invalid_row_(then) {}
 
   fault run(std::string_view source, const actor& proposer,
             const std::optional<proposed_version>& proposed) {
@@ -167,7 +167,8 @@ private:
     tx_.set_rules(*rules);
     auto why = convert(plans_for(before, after.declared), after, proposer);
     if (!why || runs_migrate_) return why;
-    if (why->why != activation_fault::too_much_work && on_misfit_ == on_misfit::refuse)
+    if (why->why != activation_fault::too_much_work
+        && on_invalid_row_ == on_invalid_row::refuse)
       return why;
     tx_.rewind(start);
     begin_steps(*now, after);
@@ -258,7 +259,7 @@ private:
         if (done) continue;
         if (tx_.gas_used() == tx_.gas_limit() || done.error().why == outcome::block_full)
           return too_much_work(done.error());
-        return misfit(plan, key, *stored.row, done.error());
+        return invalid_row_refusal(plan, key, *stored.row, done.error());
       }
       if (page->size() < page_rows) return std::nullopt;
       rest.from = page->back().key;
@@ -307,14 +308,14 @@ private:
   }
 
   transaction& tx_;
-  const on_misfit on_misfit_;
+  const on_invalid_row on_invalid_row_;
   bool runs_migrate_ = false;
 };
 
 } // namespace
 
-activation_refusal misfit(const table_plan& plan, const bytes& key, bytes_view row,
-                          const refusal& cause) {
+activation_refusal invalid_row_refusal(const table_plan& plan, const bytes& key, bytes_view row,
+                                       const refusal& cause) {
   const auto& table = *plan.before;
   activation_refusal why{.table = table.full_name, .row = key_of_row(table, stored_row(row))};
   why.row_key = key;
@@ -354,7 +355,7 @@ result<bool, refusal> runs_migrate(transaction& tx, const contract& version) {
 
 result<fault, refusal> activate(transaction& tx, std::string_view source, const actor& proposer,
                                 const std::optional<proposed_version>& proposed,
-                                on_misfit then) {
+                                on_invalid_row then) {
   const auto before = tx.mark();
   fault why;
   {

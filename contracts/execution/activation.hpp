@@ -47,8 +47,8 @@ struct activation_refusal {
   std::optional<bytes> row_key = {}; ///< encoded
 };
 /// Why a row, as it is stored under this key, prevents the new version.
-activation_refusal misfit(const table_plan& plan, const bytes& key, bytes_view row,
-                          const refusal& cause);
+activation_refusal invalid_row_refusal(const table_plan& plan, const bytes& key, bytes_view row,
+                                       const refusal& cause);
 
 /// What a proposal says about its source. The rights of proposer and voters depend on the name.
 struct proposed_version {
@@ -63,7 +63,7 @@ std::optional<std::string> mismatch(const proposed_version& proposed, const cont
 result<bool, refusal> runs_migrate(transaction& tx, const contract& version);
 
 /// What a row that does not fit means for a version without `migrate`.
-enum class on_misfit : std::uint8_t { refuse, begin_steps };
+enum class on_invalid_row : std::uint8_t { refuse, begin_steps };
 
 /// Activates the version for all following actions. The migration runs on behalf of `proposer`.
 /// If the rows need more than at_once_gas, the old version stays in force instead, with a
@@ -74,6 +74,6 @@ enum class on_misfit : std::uint8_t { refuse, begin_steps };
 result<std::optional<activation_refusal>, refusal>
 activate(transaction& tx, std::string_view source, const actor& proposer,
          const std::optional<proposed_version>& proposed = {},
-         on_misfit then = on_misfit::refuse);
+         on_invalid_row then = on_invalid_row::refuse);
 
 } // namespace tallymesh::contracts

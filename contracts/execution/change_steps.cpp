@@ -10,14 +10,13 @@ static bytes key_after(bytes key) {
   return key;
 }
 
-result<std::vector<activation_refusal>, refusal> misfits_of(transaction& tx, const table& table,
-                                                            const bytes& key,
-                                                            const shared_bytes& row,
-                                                            const refusal& cause) {
+result<std::vector<activation_refusal>, refusal>
+invalid_rows_of(transaction& tx, const table& table, const bytes& key, const shared_bytes& row,
+                const refusal& cause) {
   const auto& change = *table.change;
   const auto& plan = change.plan;
   TALLYMESH_CHECK(tx.charge(prices.value * row_view(row).size()));
-  std::vector all{misfit(plan, key, row, cause)};
+  std::vector all{invalid_row_refusal(plan, key, row, cause)};
   if (cause.why != outcome::not_unique) return all;
   TALLYMESH_TRY(const auto next, plan.checks_values
                                      ? tx.converted(*change.after, *plan.after, plan.migrates,
@@ -26,7 +25,7 @@ result<std::vector<activation_refusal>, refusal> misfits_of(transaction& tx, con
   TALLYMESH_TRY(const auto other, tx.find_duplicate(*plan.after, key, row_view(next)));
   if (!other) return all;
   TALLYMESH_TRY(const auto stored, tx.held(table, other->key));
-  if (stored.row) all.push_back(misfit(plan, other->key, *stored.row, cause));
+  if (stored.row) all.push_back(invalid_row_refusal(plan, other->key, *stored.row, cause));
   return all;
 }
 
@@ -47,12 +46,14 @@ result<step_result, refusal> run_step(transaction& tx, const table& table,
           !done) {
         if (done.error().why == outcome::block_full) return done.error();
         TALLYMESH_INVARIANT(table.change->phase == change_phase::building);
-        TALLYMESH_TRY(const auto found, misfits_of(tx, table, key, *stored.row, done.error()));
-        step.misfits.insert(step.misfits.end(), found.begin(), found.end());
+        TALLYMESH_TRY(const auto found,
+                      invalid_rows_of(tx, table, key, *stored.row, done.error()));
+        step.invalid_rows.insert(step.invalid_rows.end(), found.begin(), found.end());
       }
       step.cursor = key;
       if (stored.row) ++step.rows;
-      if (tx.gas_used() >= end_gas || step.misfits.size() >= max_step_misfits) return step;
+      if (tx.gas_used() >= end_gas || step.invalid_rows.size() >= max_step_invalid_rows)
+        return step;
     }
     step.is_last = page.size() < page_rows;
     if (step.is_last) return step;

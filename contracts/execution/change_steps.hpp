@@ -30,14 +30,14 @@ constexpr std::string_view progress_table = "mesh.progress";
 constexpr int max_requests_for_step = 2;
 
 /// A step ends when it has found so many rows that do not fit, since each is recorded.
-constexpr std::size_t max_step_misfits = 256;
+constexpr std::size_t max_step_invalid_rows = 256;
 
 struct step_result {
   std::optional<bytes> cursor; ///< the last key that was visited
   std::uint64_t rows = 0;      ///< visited, without deleted ones
   bool is_last = false;        ///< of this table
-  /// Rows that do not fit the new version, see `misfits_of`.
-  std::vector<activation_refusal> misfits = {};
+  /// Rows that do not fit the new version, see `invalid_rows_of`.
+  std::vector<activation_refusal> invalid_rows = {};
 };
 
 /// Visits the rows after `cursor` (none: from the first one), for about step_gas from a budget
@@ -47,10 +47,9 @@ result<step_result, refusal> run_step(transaction& tx, const table& table,
 
 /// The row that does not fit for this cause, and the row whose unique values it repeats, if
 /// any. `table` has a change in the phase building.
-result<std::vector<activation_refusal>, refusal> misfits_of(transaction& tx, const table& table,
-                                                            const bytes& key,
-                                                            const shared_bytes& row,
-                                                            const refusal& cause);
+result<std::vector<activation_refusal>, refusal>
+invalid_rows_of(transaction& tx, const table& table, const bytes& key, const shared_bytes& row,
+                const refusal& cause);
 
 /// The first table of the contract after `previous` (a full name; empty: the first of all) that
 /// the present phase must visit. Null if there is none.

@@ -249,7 +249,7 @@ transaction::get_encoded(const table& table, std::span<const value> key) {
 result<transaction::opened_row, refusal> transaction::opened(const table& table, bytes key) {
   TALLYMESH_CHECK(charge(prices.look_up));
   opened_row row{&table, std::move(key), {}, {}};
-  row.before = over_.look(table.full_name, row.key, below_, row.at);
+  row.before = over_.locate_row(table.full_name, row.key, below_, row.at);
   note_if_erasable(table, row.key, row.before);
   add_to_secret(table, row.before);
   TALLYMESH_CHECK(charge_size(row.before));

@@ -80,8 +80,8 @@ held_row overlay::row(std::string_view table, const bytes& key,
   return below.row(table, key);
 }
 
-held_row overlay::look(std::string_view table, const bytes& key, const table_source& below,
-                       spot& at) {
+held_row overlay::locate_row(std::string_view table, const bytes& key,
+                             const table_source& below, spot& at) {
   auto& changed = table_of(table);
   // Imports have ascending keys, so a row often belongs where the last one was added.
   auto& next = last_.next_.row;

@@ -68,7 +68,8 @@ public:
   /// Like `row`. Also returns the row's position, which saves `write` a search. An outdated
   /// position is harmless.
   class spot;
-  held_row look(std::string_view table, const bytes& key, const table_source& below, spot& at);
+  held_row locate_row(std::string_view table, const bytes& key, const table_source& below,
+                      spot& at);
   /// In key order, including deleted rows.
   void rows(std::string_view table, const key_range& range, const table_source& below,
             const table_source::row_visitor& visit) const;
@@ -82,7 +83,7 @@ public:
                const table_source& below, const table_source::entry_visitor& visit,
                const skip_visitor& skipped);
 
-  /// `before` comes from `row` or `look`.
+  /// `before` comes from `row` or `locate_row`.
   void write(const table& table, bytes key, held_row before, std::optional<shared_bytes> after,
              std::uint32_t position, const spot& near = {});
   /// These say who has made the last write: the author of its operation, or a migration.
@@ -180,7 +181,7 @@ private:
   std::size_t gone_entries_ = 0;
 
   std::uint64_t drops_ = 1; ///< incremented when rows are dropped, which invalidates spots
-  spot last_;               ///< of the last `look`
+  spot last_;               ///< of the last `locate_row`
 
   block_height height_ = 0;
   block_changes changes_;

@@ -91,7 +91,7 @@ struct survey {
   usage_count gb18030 = gb18030_usage(), big5 = big5_usage();
 };
 
-void look_for_utf8_letters(survey& found, std::string_view text) {
+void detect_utf8_letters(survey& found, std::string_view text) {
   for (std::size_t i = 0; i < text.size() && !found.is_surely_utf8; ++i) {
     if (!is_high(text[i])) continue;
     const auto start = i;
@@ -127,7 +127,7 @@ result<survey> survey_of(const byte_source& file) {
       rest += block;
       const auto whole = std::string_view(rest).substr(0, rest.size() - incomplete_tail(rest));
       found.is_utf8 = is_utf8(whole);
-      if (!found.is_surely_utf8) look_for_utf8_letters(found, whole);
+      if (!found.is_surely_utf8) detect_utf8_letters(found, whole);
       rest.erase(0, whole.size());
     }
     if (!found.is_surely_utf8 || !found.is_utf8) {

@@ -131,7 +131,7 @@ bool unless_lacking(const auto& read) {
   }
 }
 
-/// Set during ledger::look, in which no second transaction of the ledger may begin.
+/// Set during ledger::with_view, in which no second transaction of the ledger may begin.
 inline thread_local bool is_in_ledger_view = false;
 
 /// Throws the error, as the internal functions of storage/ do.

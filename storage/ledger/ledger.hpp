@@ -44,7 +44,7 @@ struct ledger_commit {
   std::vector<index_change> indexes;
   std::optional<tallymesh::handover> handover = {}; ///< for a block that closes its epoch
   std::vector<history_cursor> erasures = {};        ///< that the block orders, in their order
-  std::vector<mention> mentions = {};
+  std::vector<erasure_index_entry> erasure_index_entries = {};
   block_height id_horizon = 0; ///< its operations can reuse the ids up to this height (S42.1)
   bool is_checkpoint = false;  ///< the state after it is a checkpoint (S39)
 };
@@ -139,7 +139,7 @@ public:
   /// For several reads of one snapshot. `use` must read only through the view, and finds no
   /// archived batches. While it runs, an append that must grow the map waits, and then all new
   /// readers wait too: `use` may take seconds, not minutes.
-  result<void> look(const std::function<void(const ledger_view&)>& use) const;
+  result<void> with_view(const std::function<void(const ledger_view&)>& use) const;
 
   /// Removes erased data from the file, or converts it; see rewrite.hpp.
   result<std::unique_ptr<rewrite>> begin_rewrite(std::optional<mesh_version> version = {});

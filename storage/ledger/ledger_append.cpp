@@ -246,7 +246,7 @@ void appender::put_retired(const execution& result, bool is_restored) {
 void appender::append(const ledger_commit& commit, bytes_view packed) {
   check(commit);
   put_block(commit, packed);
-  put_mentions(t_, commit);
+  put_erasure_index_entries(t_, commit);
   put_erasure_orders(t_, commit);
   for (const auto& order : commit.erasures)
     erasures_.push_back(&order);
@@ -268,7 +268,7 @@ void appender::restore(const ledger_commit& commit, bytes_view packed) {
     t_.put(blocks, part_key(height, block_part::finalization),
            seal_record(finalization_kind, height_key(height), encode(*commit.finalization)));
   t_.put(blocks, part_key(height, block_part::block), block);
-  put_mentions(t_, commit);
+  put_erasure_index_entries(t_, commit);
   note_restored(t_, height);
   if (height > last_of_gap(t_)) return; // a damaged segment leaves the indexes intact
   put_retired(result, true);

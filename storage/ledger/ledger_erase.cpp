@@ -85,15 +85,15 @@ bool has_unreadable_source(const transaction& tx, const receipt& executed) {
 }
 
 /// A *source* is a row or table that an operation has read before it returned a result. To find
-/// such results, `mentions` has keys of this prefix, a height and a position. They cannot be
-/// confused with its other keys, because no subject begins with the byte FF.
+/// such results, `erasure_index` has keys of this prefix, a height and a position. They cannot
+/// be confused with its other keys, because no subject begins with the byte FF.
 bytes source_prefix(bytes_view source) {
   bytes prefix{0xFF};
   put_bytes(prefix, bytes_view(hash(digest_kind::table, source).raw).first(16));
   return prefix;
 }
 
-/// The keys in `mentions` for the sources of this receipt's result.
+/// The keys in `erasure_index` for the sources of this receipt's result.
 void append_source_keys(const receipt& executed, std::vector<bytes>& keys) {
   for (const auto source : sources_of_result(executed.events)) {
     auto& key = keys.emplace_back(source_prefix(source));
@@ -102,7 +102,7 @@ void append_source_keys(const receipt& executed, std::vector<bytes>& keys) {
   }
 }
 
-bytes mention_key(const mention& entry) {
+bytes erasure_index_key(const erasure_index_entry& entry) {
   auto key = entry.subject;
   put_integer(key, entry.lane);
   put_integer(key, entry.seq);
@@ -112,7 +112,7 @@ bytes mention_key(const mention& entry) {
 /// What one step of an erasure writes.
 struct ledger_edits {
   std::map<block_height, bytes> executions; ///< packed
-  /// Keys to remove from `mentions`. They include the other sources of an erased receipt,
+  /// Keys to remove from `erasure_index`. They include the other sources of an erased receipt,
   /// because the key of another row that the operation has read can be an erased value.
   std::vector<bytes> source_keys;
 };
@@ -309,7 +309,7 @@ bool conceal_results(const transaction& tx, std::span<const history_cursor> rows
         last = row.through;
     }
   std::multimap<std::pair<block_height, std::uint32_t>, bytes> pending;
-  cursor at(tx, mentions);
+  cursor at(tx, erasure_index);
   for (const auto& [prefix, through] : last_orders)
     for (bool more = at.seek(prefix);
          more && starts_with(at.key(), prefix) && pending.size() < max_results;
@@ -333,14 +333,14 @@ bool conceal_results(const transaction& tx, std::span<const history_cursor> rows
 
 namespace ledger_records {
 
-void put_mentions(write_transaction& tx, const ledger_commit& commit) {
-  for (const auto& each : commit.mentions)
-    tx.put(mentions, mention_key(each), {});
+void put_erasure_index_entries(write_transaction& tx, const ledger_commit& commit) {
+  for (const auto& each : commit.erasure_index_entries)
+    tx.put(erasure_index, erasure_index_key(each), {});
   std::vector<bytes> source_keys;
   for (const auto& each : commit.result->receipts)
     append_source_keys(each, source_keys);
   for (const auto& key : source_keys)
-    tx.put(mentions, key, {});
+    tx.put(erasure_index, key, {});
 }
 
 void put_erased_through(write_transaction& tx, block_height height) {
@@ -435,7 +435,7 @@ result<erased_page> erasure_store::erase_histories(std::span<const history_curso
   if (edited.executions.empty() && edited.source_keys.empty()) return page;
   TALLYMESH_CHECK(env_->write([&](write_transaction& tx) {
     for (const auto& key : edited.source_keys)
-      tx.erase(mentions, key);
+      tx.erase(erasure_index, key);
     for (const auto& [height, packed] : edited.executions)
       tx.put(blocks, part_key(height, block_part::execution), packed);
     tx.note_erased();
@@ -490,26 +490,27 @@ result<std::uint64_t> erasure_store::rows_to_erase() const {
   return env_->read([](const read_transaction& tx) { return tx.entries(unreadable); });
 }
 
-result<void> erasure_store::remove_mentions(std::span<const mention> unwanted) {
+result<void>
+erasure_store::remove_index_entries(std::span<const erasure_index_entry> unwanted) {
   TALLYMESH_TRY(const bool has_any, env_->read([&](const read_transaction& tx) {
-    return std::ranges::any_of(unwanted, [&](const mention& each) {
-      return tx.get(mentions, mention_key(each)).has_value();
+    return std::ranges::any_of(unwanted, [&](const erasure_index_entry& each) {
+      return tx.get(erasure_index, erasure_index_key(each)).has_value();
     });
   }));
   if (!has_any) return {};
   return env_->write([&](write_transaction& tx) {
     for (const auto& each : unwanted)
-      tx.erase(mentions, mention_key(each));
+      tx.erase(erasure_index, erasure_index_key(each));
     tx.note_erased();
   });
 }
 
-result<std::vector<mention>> erasure_store::mentions_after(const mention& after,
-                                                           std::size_t limit) const {
+result<std::vector<erasure_index_entry>>
+erasure_store::index_entries_after(const erasure_index_entry& after, std::size_t limit) const {
   return env_->read([&](const read_transaction& tx) {
-    std::vector<mention> found;
-    const auto start = mention_key({after.subject, after.lane, after.seq + 1});
-    cursor at(tx, mentions);
+    std::vector<erasure_index_entry> found;
+    const auto start = erasure_index_key({after.subject, after.lane, after.seq + 1});
+    cursor at(tx, erasure_index);
     for (bool more = at.seek(start);
          more && found.size() < limit && starts_with(at.key(), after.subject);
          more = at.next()) {

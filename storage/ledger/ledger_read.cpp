@@ -585,7 +585,7 @@ result<void> table_store::walk_entries(
       [&](const read_transaction& tx) { walk_entries_of(tx, table, index, range, visit); });
 }
 
-result<void> ledger::look(const std::function<void(const ledger_view&)>& use) const {
+result<void> ledger::with_view(const std::function<void(const ledger_view&)>& use) const {
   is_in_ledger_view = true;
   auto done = env_->read([&](const read_transaction& tx) { use(ledger_view(tx, genesis_)); });
   is_in_ledger_view = false;

@@ -15,10 +15,11 @@ extern template result<handover> decode<handover>(bytes_view);
 
 namespace tallymesh::storage::ledger_records {
 
+/// In the file, `erasure_index` has the name "mentions".
 constexpr database blocks = 0, operations = 1, rows = 2, indexes = 3, tables = 4, hidden = 5,
                    erasing = 6, changed = 7, epochs = 8, usage = 9, heads = 10, unreadable = 11,
-                   mentions = 12, versions = 13, run_pages = 14, segments = 15, discarded = 16,
-                   kept = 17, authors = 18, retired = 19, checkpoints = 20;
+                   erasure_index = 12, versions = 13, run_pages = 14, segments = 15,
+                   discarded = 16, kept = 17, authors = 18, retired = 19, checkpoints = 20;
 /// The records of a height are neighbours in `blocks`, so that a small block changes few pages.
 /// `subtree` is only in `kept`: the root of the largest one that ends with this block.
 enum class block_part : std::uint8_t { execution, finalization, block, subtree };
@@ -147,7 +148,7 @@ std::vector<std::pair<block_height, digest>> log_edge(const transaction& tx,
 void put_log_edge(write_transaction& tx, block_height height, std::span<const digest> roots);
 
 /// Writes what erasing needs to know of a block.
-void put_mentions(write_transaction& tx, const ledger_commit& commit);
+void put_erasure_index_entries(write_transaction& tx, const ledger_commit& commit);
 void put_erasure_orders(write_transaction& tx, const ledger_commit& commit);
 void put_erased_through(write_transaction& tx, block_height height);
 /// See erasure_store::repeat_erasures.

@@ -113,7 +113,7 @@ bool file_copy::resume(std::uint32_t format) {
   const auto databases = store_.about_.databases.size();
   const auto open_copy = [&] {
     target_.reset(new environment(directory_, store_.about_));
-    if (!target_->look() || target_->format() != format) return false;
+    if (!target_->probe_file() || target_->format() != format) return false;
     target_->open_for_writing(directory_);
     target_->open_databases(false);
     const read_transaction tx(*target_);

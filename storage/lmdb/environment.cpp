@@ -474,10 +474,10 @@ void environment::lock_directory() {
 
 namespace {
 /// Opens a store without changing any file.
-struct looking_glass {
+struct read_only_probe {
   MDB_env* env = nullptr;
   MDB_txn* txn = nullptr;
-  ~looking_glass() {
+  ~read_only_probe() {
     if (txn) mdb_txn_abort(txn);
     if (env) mdb_env_close(env);
   }
@@ -488,7 +488,7 @@ struct looking_glass {
 /// false if there is no store yet, and fails if there is one that must not be opened. New
 /// stores are complete when they get their name, so an incomplete file is damaged.
 /// Also learns the format, the size of the map, and whether a conversion was interrupted.
-bool environment::look() {
+bool environment::probe_file() {
   const auto file = directory_ / "data.mdb";
   struct stat info {};
   if (::stat(file.c_str(), &info) != 0) {
@@ -496,18 +496,18 @@ bool environment::look() {
     fail(errc::storage, "cannot read " + file.string() + ": " + std::strerror(errno));
   }
   if (info.st_size == 0) return false; // created, then the process ended before it wrote
-  looking_glass look;
+  read_only_probe probe;
   const auto check = [this](int code) {
     if (code != 0) fail_lmdb(code, "looking into it");
   };
-  check(mdb_env_create(&look.env));
-  check(mdb_env_set_maxdbs(look.env, 1));
-  check(mdb_env_open(look.env, directory_.c_str(), MDB_RDONLY | MDB_NOLOCK | MDB_NOTLS,
+  check(mdb_env_create(&probe.env));
+  check(mdb_env_set_maxdbs(probe.env, 1));
+  check(mdb_env_open(probe.env, directory_.c_str(), MDB_RDONLY | MDB_NOLOCK | MDB_NOTLS,
                      file_mode));
   MDB_envinfo map{};
   MDB_stat stat{};
-  check(mdb_env_info(look.env, &map));
-  check(mdb_env_stat(look.env, &stat));
+  check(mdb_env_info(probe.env, &map));
+  check(mdb_env_stat(probe.env, &stat));
   const auto used = (static_cast<std::uint64_t>(map.me_last_pgno) + 1) * stat.ms_psize;
   if (static_cast<std::uint64_t>(info.st_size) < used)
     fail(errc::damaged, where() + ": the file is cut off; it has "
@@ -515,9 +515,9 @@ bool environment::look() {
                             + std::to_string(used) + " are in use");
   while (file_->map_bytes < std::max<std::uint64_t>(map.me_mapsize, used))
     file_->map_bytes *= 2;
-  check(mdb_txn_begin(look.env, nullptr, MDB_RDONLY, &look.txn));
+  check(mdb_txn_begin(probe.env, nullptr, MDB_RDONLY, &probe.txn));
   MDB_dbi meta = 0;
-  const int code = mdb_dbi_open(look.txn, mark_database, 0, &meta);
+  const int code = mdb_dbi_open(probe.txn, mark_database, 0, &meta);
   if (code == MDB_NOTFOUND) {
     if (stat.ms_entries != 0)
       fail(errc::damaged, where()
@@ -528,12 +528,12 @@ bool environment::look() {
   check(code);
   auto name = to_lmdb(as_bytes(mark_key));
   MDB_val value{};
-  const int found = mdb_get(look.txn, meta, &name, &value);
+  const int found = mdb_get(probe.txn, meta, &name, &value);
   if (found == MDB_NOTFOUND) fail(errc::damaged, where() + ": its mark is gone");
   check(found);
   check_mark({static_cast<const std::uint8_t*>(value.mv_data), value.mv_size});
   name = to_lmdb(as_bytes(converting_key));
-  saves_backlog_ = mdb_get(look.txn, meta, &name, &value) == 0;
+  saves_backlog_ = mdb_get(probe.txn, meta, &name, &value) == 0;
   return true;
 }
 
@@ -637,7 +637,7 @@ result<std::unique_ptr<environment>> environment::open(const std::filesystem::pa
         fail_io("cannot create " + env->where(), errno);
     }
     env->lock_directory();
-    const bool fresh = !env->look();
+    const bool fresh = !env->probe_file();
     const auto copy = directory / rebuilt_name;
     const bool resumes = env->saves_backlog_ && std::filesystem::exists(copy / "data.mdb");
     // An interrupted rewrite has left its directory. It may have renamed its file already, so

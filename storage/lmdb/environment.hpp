@@ -303,7 +303,7 @@ private:
   std::shared_ptr<data_file> current_file() const;
   std::shared_ptr<file_copy> current_copy() const;
   void lock_directory();
-  bool look();
+  bool probe_file();
   void check_mark(bytes_view value);
   void check_format(std::uint32_t format) const;
   void make_fresh();

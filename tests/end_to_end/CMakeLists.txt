@@ -216,7 +216,7 @@ function(sync_groups name place)
   endforeach()
 endfunction()
 sync_groups(basics 0 basics process)
-sync_groups(level 1 level overview)
+sync_groups(in_sync 1 in_sync overview)
 foreach(part 0 1 2) # together, they would exceed the time limit on a slow machine without optimisation
   sync_groups(partners_${part} 1 partners transparency ${part}/3)
 endforeach()

@@ -53,7 +53,7 @@ std::string counter_file() {
 
 /// The two gateways that li-na@hq may use.
 std::vector<client::http_target> gateways_of_li_na(const made_mesh& files) {
-  tally::place where;
+  tally::gateway_options where;
   where.mesh = files.directory / "mesh";
   where.account = "li-na@hq";
   where.key_file = files.directory / "li-na.key";

@@ -55,7 +55,7 @@ class attacked_mesh {
 public:
   attacked_mesh() {
     BOOST_REQUIRE(run("up " + mesh.string() + " --timeout 60") == 0);
-    tally::place where;
+    tally::gateway_options where;
     where.mesh = mesh;
     gateways = tally::find_gateways(where).value();
     const auto target = configs::load_node(gateways.back().directory / "node.toml").value();

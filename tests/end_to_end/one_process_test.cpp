@@ -112,7 +112,7 @@ struct four_nodes {
   std::uint64_t next_row = 0;
 
   explicit four_nodes(joined_by joining = joined_by::handles) {
-    tally::place where;
+    tally::gateway_options where;
     where.mesh = files.directory / "mesh";
     gateways = tally::find_gateways(where).value();
     for (const auto& each : gateways)

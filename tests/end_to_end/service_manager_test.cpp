@@ -52,7 +52,7 @@ BOOST_AUTO_TEST_CASE(a_node_reports_when_it_is_ready_and_its_gateway_address) {
   const made_mesh files("hq:level1");
   manager systemd(files.directory);
   const auto mesh = files.directory / "mesh";
-  tally::place where;
+  tally::gateway_options where;
   where.mesh = mesh;
   const auto target = tally::find_gateways(where).value().at(0).target;
   const auto node = tally::node_process::start(mesh / "hq", {systemd.variable()});

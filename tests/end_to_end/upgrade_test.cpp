@@ -160,7 +160,7 @@ struct busy_mesh {
   busy_mesh() : files(four_names, contract_file()) {
     std::filesystem::remove(contract_file());
     BOOST_REQUIRE(tally_runs("up " + mesh.string() + " --timeout 60") == 0);
-    tally::place where;
+    tally::gateway_options where;
     where.mesh = mesh;
     gateways = tally::find_gateways(where).value();
     for (std::size_t i = 0; i < gateways.size(); ++i)

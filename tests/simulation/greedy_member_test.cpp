@@ -1,6 +1,6 @@
 // A member that uses each built-in action as much as it may, against the real executor and
-// quotas (S34). The other nodes answer as their duties do. They must pay for none of it, and
-// still write and vote. A seed determines the run.
+// quotas (S34). The other nodes answer as their maintenance tasks do. They must pay for none of
+// it, and still write and vote. A seed determines the run.
 #include "actors/machines/contract_executor/machine.hpp"
 #include "actors/machines/mempool/quota_tracker.hpp"
 #include "contracts/builtin/erasure.hpp"
@@ -146,7 +146,7 @@ private:
     return limits;
   }
 
-  /// With the longest arguments that the duties send.
+  /// With the longest arguments that the tasks send.
   void answer(const execution& block) {
     for (const auto& each : block.changes) {
       if (each.before || !each.after) continue;
@@ -318,7 +318,7 @@ BOOST_AUTO_TEST_CASE(s34_a_lower_budget_ends_what_a_node_has_saved) {
   BOOST_TEST(mesh.usage_of(greedy).prepaid_bytes <= small_budget);
 }
 
-BOOST_AUTO_TEST_CASE(s34_duties_leave_the_room_for_votes) {
+BOOST_AUTO_TEST_CASE(s34_tasks_leave_the_room_for_votes) {
   small_mesh mesh(0);
   const auto useless_answer = [&] {
     return mesh.make("node", "mesh", "verdict",
@@ -326,7 +326,7 @@ BOOST_AUTO_TEST_CASE(s34_duties_leave_the_room_for_votes) {
   };
   for (int block = 0; block < 1000 && mesh.submit(0, useless_answer()); ++block)
     mesh.run_block();
-  BOOST_TEST(mesh.usage_of(0).reserve_used_bytes >= quotas::duty_reserve_bytes);
+  BOOST_TEST(mesh.usage_of(0).reserve_used_bytes >= quotas::task_reserve_bytes);
   BOOST_TEST(mesh.submit(0, mesh.vote_for_budget("a", large_budget)));
   BOOST_TEST(done_in(mesh.run_block()) == 1u);
 }

@@ -26,23 +26,23 @@ result<std::string> kept_token(const std::filesystem::path& directory,
   return std::move(*text);
 }
 
-bool keeps_token(const place& where, const std::string& node) {
+bool keeps_token(const gateway_options& where, const std::string& node) {
   std::error_code ignored;
   return exists(token_file(std::filesystem::path(where.mesh) / node, where.account), ignored);
 }
 
 /// Whether --as is one account, such as admin@mall, and not the one of that name at each node.
-bool names_party(const place& where) {
+bool names_party(const gateway_options& where) {
   return where.token.empty() && where.account.find('@') != std::string::npos;
 }
 
-result<std::shared_ptr<client::request_signer>> signer_of(const place& where) {
+result<std::shared_ptr<client::request_signer>> signer_of(const gateway_options& where) {
   if (where.key_file.empty()) return std::shared_ptr<client::request_signer>();
   TALLYMESH_TRY(auto key, signing_key::load(where.key_file));
   return std::make_shared<client::request_signer>(std::move(key));
 }
 
-result<void> set_consistency(client::http_target& target, const place& where) {
+result<void> set_consistency(client::http_target& target, const gateway_options& where) {
   using enum client::consistency;
   const auto& level = where.consistency;
   if (!level.empty() && level != "latest" && level != "bounded" && level != "local")
@@ -61,7 +61,8 @@ result<void> set_consistency(client::http_target& target, const place& where) {
   return {};
 }
 
-result<gateway> gateway_of(const std::filesystem::path& directory, const place& where) {
+result<gateway> gateway_of(const std::filesystem::path& directory,
+                           const gateway_options& where) {
   TALLYMESH_TRY(const auto config, configs::load_node(directory / "node.toml"));
   gateway out{config.node, {}, directory};
   out.target.node = config.node;
@@ -84,12 +85,12 @@ result<gateway> gateway_of(const std::filesystem::path& directory, const place& 
 
 } // namespace
 
-void place::declare_for_nodes(command& to, bool with_node) {
+void gateway_options::declare_for_nodes(command& to, bool with_node) {
   is_about_nodes = true;
   declare(to, with_node);
 }
 
-void place::declare(command& to, bool with_node) {
+void gateway_options::declare(command& to, bool with_node) {
   to.option("--mesh", mesh, "Mesh directory created by `tally init`", "TALLYMESH_MESH");
   if (with_node) to.option("--node", node, "Node to connect to (default: the first)");
   to.option("--url", url, "URL of a gateway, instead of --mesh");
@@ -146,7 +147,7 @@ result<std::vector<std::string>> nodes_here(const std::filesystem::path& directo
                     directory.string() + " has no subdirectory with a node.toml");
 }
 
-static result<gateway> gateway_at_url(const place& where) {
+static result<gateway> gateway_at_url(const gateway_options& where) {
   TALLYMESH_TRY(auto target, client::http_target::from_url(where.url));
   if (where.token.empty())
     return make_error(errc::bad_config, "--url needs --token or TALLYMESH_TOKEN");
@@ -158,7 +159,7 @@ static result<gateway> gateway_at_url(const place& where) {
   return gateway{where.url, std::move(target), {}};
 }
 
-result<std::vector<gateway>> find_gateways(const place& where, with_retired all) {
+result<std::vector<gateway>> find_gateways(const gateway_options& where, with_retired all) {
   std::vector<gateway> out;
   if (!where.url.empty()) {
     TALLYMESH_TRY(auto found, gateway_at_url(where));
@@ -177,7 +178,7 @@ result<std::vector<gateway>> find_gateways(const place& where, with_retired all)
   return out;
 }
 
-result<gateway> find_gateway(const place& where) {
+result<gateway> find_gateway(const gateway_options& where) {
   if (!where.url.empty()) return gateway_at_url(where);
   const std::filesystem::path mesh = where.mesh;
   TALLYMESH_TRY(const auto names,

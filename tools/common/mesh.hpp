@@ -19,7 +19,7 @@ using text::flag_at, text::list_at, text::list_of, text::member, text::number_at
 
 /// The options --mesh, --node, --url, --as, --token, --sign-with, --ca, --zone and
 /// --consistency.
-struct place {
+struct gateway_options {
   std::string mesh = "./mesh";
   std::string node, url, token, ca, key_file;
   std::string account = "admin"; ///< whose token in the mesh directory to use
@@ -47,10 +47,10 @@ result<std::vector<std::string>> nodes_here(const std::filesystem::path& directo
                                             with_retired all = with_retired::no);
 /// The gateways of these nodes, or the one of --url. For an account such as admin@mall, only
 /// those that keep its token.
-result<std::vector<gateway>> find_gateways(const place& where,
+result<std::vector<gateway>> find_gateways(const gateway_options& where,
                                            with_retired all = with_retired::no);
 /// The gateway of --node, or the first one where the account has a token.
-result<gateway> find_gateway(const place& where);
+result<gateway> find_gateway(const gateway_options& where);
 
 /// Where a mesh directory keeps the token of an account, for --as. Accounts of the node's own
 /// party can be named with or without it.
@@ -94,7 +94,7 @@ std::vector<Answer> ask_all(std::vector<client::connection>& clients, Ask ask) {
 }
 /// Asks the gateway of `where`.
 template <class Ask>
-std::invoke_result_t<Ask, client::connection&> ask_one(const place& where, Ask ask) {
+std::invoke_result_t<Ask, client::connection&> ask_one(const gateway_options& where, Ask ask) {
   TALLYMESH_TRY(const auto at, find_gateway(where));
   client::connection client(at.target);
   return std::invoke(ask, client);
@@ -102,8 +102,8 @@ std::invoke_result_t<Ask, client::connection&> ask_one(const place& where, Ask a
 /// The body of a simple command: asks one gateway, and prints the answer as JSON or with
 /// `print`.
 template <class Ask, class Print>
-exit_code print_answer(const place& where, const invocation& args, Ask ask, Print print,
-                       exit_code (*on_error)(const error&) = report) {
+exit_code print_answer(const gateway_options& where, const invocation& args, Ask ask,
+                       Print print, exit_code (*on_error)(const error&) = report) {
   const auto at = find_gateway(where);
   if (!at) return report(at.error());
   client::connection client(at->target);

@@ -54,7 +54,7 @@ std::string limits_text(std::optional<std::int64_t> bytes_per_day,
   return joined(limits);
 }
 
-exit_code act(const place& where, std::string_view contract, std::string_view action,
+exit_code act(const gateway_options& where, std::string_view contract, std::string_view action,
               json::object arguments, const invocation& args) {
   const auto at = find_gateway(where);
   if (!at) return report(at.error());

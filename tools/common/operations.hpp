@@ -23,7 +23,7 @@ std::string limits_text(std::optional<std::int64_t> bytes_per_day,
                         std::optional<std::int64_t> gas_per_second);
 
 /// Calls an action and prints the result.
-exit_code act(const place& where, std::string_view contract, std::string_view action,
+exit_code act(const gateway_options& where, std::string_view contract, std::string_view action,
               json::object arguments, const invocation& args);
 exit_code act(client::connection& client, const client::operation& request,
               const invocation& args);

@@ -22,7 +22,7 @@ table_view::table_view(const api::table_list& tables, std::string_view name) {
   }
 }
 
-result<table_view> table_view::ask(const place& where, std::string_view name) {
+result<table_view> table_view::ask(const gateway_options& where, std::string_view name) {
   TALLYMESH_CHECK(table_name::from_text(name));
   TALLYMESH_TRY(const auto tables, ask_one(where, &client::connection::tables));
   return table_view(tables, name);

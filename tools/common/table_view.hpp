@@ -11,7 +11,7 @@ public:
   /// If `tables` lacks this one, nothing is known of its fields.
   table_view(const api::table_list& tables, std::string_view name);
   /// Asks the gateway of `where`. Errors: those of client::connection.
-  static result<table_view> ask(const place& where, std::string_view name);
+  static result<table_view> ask(const gateway_options& where, std::string_view name);
 
   const std::vector<std::string>& fields() const { return fields_; }
 

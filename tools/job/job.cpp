@@ -22,7 +22,7 @@ const std::map<std::string, handler*> kinds{{"ask", ask},     {"compare", compar
 
 struct job_options {
   std::string kind, directory;
-  place where;
+  gateway_options where;
 };
 
 void print_line(const char* name, json::value content) {

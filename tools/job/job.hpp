@@ -11,8 +11,8 @@ namespace tallymesh::tally::job {
 inline constexpr const char* uploaded_file = "file";
 
 struct input {
-  json::value request; ///< an object, from the browser
-  place where;         ///< the gateway and the token of this job
+  json::value request;   ///< an object, from the browser
+  gateway_options where; ///< the gateway and the token of this job
 };
 
 /// The browser gets an error as {"code": error::name(), "detail": error::context}.

@@ -176,7 +176,7 @@ void reload(const arguments& options, const caf::actor& node) try {
 /// The message to systemd when the node is ready.
 std::string ready(const node::context& x) {
   return "READY=1\nSTATUS=clients at " + x.config.gateway.listen.to_text()
-         + ", started at height " + std::to_string(x.registry.look().height);
+         + ", started at height " + std::to_string(x.registry.current().height);
 }
 
 /// Connects the supervisor with systemd.
@@ -252,7 +252,7 @@ int run(configs::node_config config, const arguments& options) {
   }
   spdlog::info("starting node {} of mesh {}: version {}, chain {}, height {}", name,
                (*context)->genesis().mesh, this_release().name,
-               (*context)->genesis().chain.short_hex(), (*context)->registry.look().height);
+               (*context)->genesis().chain.short_hex(), (*context)->registry.current().height);
   system_config caf_config;
   caf::actor_system system(caf_config);
   caf::scoped_actor self(system);

@@ -180,7 +180,7 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
   node.cursors = hash(digest_kind::record, {as_bytes("cursors"), context->link_key.seed()}).raw;
   node.keys = std::make_shared<unwrapped_keys>(context->keyring);
   node.audit = context->audit;
-  node.rules = [context] { return context->in_force.look(); };
+  node.rules = [context] { return context->in_force.current(); };
   node.authenticate =
       std::bind_front(authenticate, context, tokens, configs::credential::token);
   node.owner_of_certificate =
@@ -213,7 +213,7 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
   node.is_replaying = [context] {
     constexpr block_height far_blocks = 256;
     if (context->epoch()->has_key) return false;
-    const auto seen = context->registry.look();
+    const auto seen = context->registry.current();
     return seen.consensus.claimed_height > seen.height + far_blocks;
   };
   node.is_bootstrapping = [context] { return context->is_bootstrapping.load(); };

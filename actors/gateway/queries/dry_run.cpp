@@ -122,7 +122,7 @@ find_unchanged(const query_context& context,
                const std::vector<contracts::checked_operation>& operations,
                std::size_t max_found) {
   unchanged_rows found;
-  const auto looked = context.node.ledger.look([&](const storage::ledger_view& tables) {
+  const auto looked = context.node.ledger.with_view([&](const storage::ledger_view& tables) {
     const auto head = tables.head().value();
     found.height = head.height;
     dry_run started(context, tables, head);
@@ -154,7 +154,7 @@ result<std::vector<result<dry_run_effect>>>
 try_operations(const query_context& context,
                const std::vector<contracts::checked_operation>& operations) {
   std::vector<result<dry_run_effect>> effects;
-  const auto looked = context.node.ledger.look([&](const storage::ledger_view& tables) {
+  const auto looked = context.node.ledger.with_view([&](const storage::ledger_view& tables) {
     dry_run started(context, tables, tables.head().value());
     for (const auto& each : operations)
       effects.push_back(each.content ? started.store(*each.content) : each.content.error());

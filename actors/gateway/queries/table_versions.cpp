@@ -93,7 +93,7 @@ result<bool> table_versions::read_older() {
   return true;
 }
 
-result<std::size_t> table_versions::index_before(moment operation_at) {
+result<std::size_t> table_versions::index_before(execution_point operation_at) {
   for (;;) {
     const auto found = std::ranges::find_if(
         versions_, [&](const version& each) { return each.since < operation_at; });

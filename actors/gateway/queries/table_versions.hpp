@@ -36,12 +36,12 @@ public:
   result<std::pair<row_form, row_form>> forms_of(const change& changed, block_height height);
 
 private:
-  using moment = std::pair<block_height, std::uint32_t>; ///< a height and a position
+  using execution_point = std::pair<block_height, std::uint32_t>; ///< a height and a position
   struct version {
     /// When it came into force. For the oldest version in `versions_`, this is only an upper
     /// bound: the last change of its row, which may have been a freeze. The bound is enough to
     /// place all later changes, so these need no older block.
-    moment since;
+    execution_point since;
     digest source;
     std::string proposal;
   };
@@ -52,7 +52,7 @@ private:
   /// are known.
   result<bool> read_older();
   /// The version that was in force before this operation; beyond the last, if there was none.
-  result<std::size_t> index_before(moment operation_at);
+  result<std::size_t> index_before(execution_point operation_at);
   result<parsed_versions::version_ptr> parsed(const digest& source) const;
   /// Whether a function of a later version has had the rows of this one.
   result<bool> was_migrated(std::size_t index) const;

@@ -19,7 +19,7 @@ std::vector<std::int64_t> signers(const std::map<node_index, vote>& votes) {
 
 introspection::consensus_report machine::describe(std::int64_t now_ms) const {
   introspection::consensus_report out;
-  const auto seen = look();
+  const auto seen = take_snapshot();
   out.epoch = seen.epoch;
   out.closing = sealed_.has_value();
   out.voter = settings_.nodes.votes(self());

@@ -1690,7 +1690,7 @@ void machine::compare_attestation(node_index sender, const signed_item& attested
 
 // --- snapshot
 
-snapshot machine::look() const {
+snapshot machine::take_snapshot() const {
   snapshot snapshot;
   snapshot.epoch = settings_.nodes.epoch;
   snapshot.frontier = frontier_;
@@ -1710,7 +1710,7 @@ snapshot machine::look() const {
   snapshot.catching_up = snapshot.claimed_height > final_height() + near_gap;
   snapshot.views_given_up = slow_views_;
   snapshot.is_up_to_date = is_up_to_date();
-  snapshot.level_ms = level_ms();
+  snapshot.in_sync_at_ms = in_sync_at_ms();
   snapshot.head = head_;
   snapshot.evidence = evidence_;
   snapshot.untold_evidence = untold_.size();

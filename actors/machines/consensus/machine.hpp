@@ -182,7 +182,7 @@ struct snapshot {
   block_height claimed_height = 0; ///< final at f+1 peers, as they report
   bool is_up_to_date = false;      ///< as far as peers can confirm it (S16.7)
   /// S36.1, on the monotonic clock. None until a quorum has reported to this machine.
-  std::optional<std::int64_t> level_ms;
+  std::optional<std::int64_t> in_sync_at_ms;
   proofs::head_ptr head = {}; ///< S37.4: the newest of this machine; null until it has one
 };
 
@@ -191,7 +191,7 @@ public:
   machine(settings chosen, recovered from_storage);
 
   std::vector<effect> handle(const event& happened);
-  snapshot look() const;
+  snapshot take_snapshot() const;
   std::optional<std::uint64_t> open_read_round() const;
   /// S31.5: the voter that this node follows; none for a voter.
   std::optional<node_index> source() const;
@@ -258,9 +258,10 @@ private:
     std::uint64_t bad_signatures = 0; ///< on the current link (S3.2)
     block_height attested = 0; ///< the highest height attested with this node's own digest
     std::optional<std::pair<block_height, digest>>
-        differing;                        ///< attested, but not with this node's digest
-    block_height first_differing = 0;     ///< for operators
-    std::optional<std::int64_t> level_ms; ///< S36.1: of its last status whose height is stored
+        differing;                    ///< attested, but not with this node's digest
+    block_height first_differing = 0; ///< for operators
+    std::optional<std::int64_t>
+        in_sync_at_ms; ///< S36.1: of its last status whose height is stored
     std::optional<height_report> unreached; ///< its first status after that
     exponential_backoff source_backoff;     ///< S31.7: after it has failed as the source
     std::int64_t next_subscription_ms = 0;  ///< S31.5: it cannot subscribe before
@@ -402,7 +403,7 @@ private:
   void advance_read_round();
   void note_reported_height(peer_record& peer, block_height height);
   void note_reached_height(peer_record& peer);
-  std::optional<std::int64_t> level_ms() const;
+  std::optional<std::int64_t> in_sync_at_ms() const;
 
   // subscriptions (observers.cpp)
   void set_subscription(node_index peer, bool subscribes);

@@ -74,21 +74,21 @@ void machine::note_reported_height(peer_record& peer, block_height height) {
   if (!peer.unreached) peer.unreached = {height, now_.monotonic_ms};
   note_reached_height(peer);
   if (height > executed_.block->content.height) return;
-  peer.level_ms = now_.monotonic_ms;
+  peer.in_sync_at_ms = now_.monotonic_ms;
   peer.unreached.reset();
 }
 
 void machine::note_reached_height(peer_record& peer) {
   if (!peer.unreached || peer.unreached->height > executed_.block->content.height) return;
-  peer.level_ms = std::exchange(peer.unreached, std::nullopt)->at_ms;
+  peer.in_sync_at_ms = std::exchange(peer.unreached, std::nullopt)->at_ms;
 }
 
 /// S36.1: the latest time as of which this node is in sync with a quorum, including itself.
 /// None until a quorum has reported.
-std::optional<std::int64_t> machine::level_ms() const {
+std::optional<std::int64_t> machine::in_sync_at_ms() const {
   std::vector<std::optional<std::int64_t>> times;
   for (const auto voter : settings_.nodes.voters)
-    times.push_back(voter == self() ? now_.monotonic_ms : peers_[voter].level_ms);
+    times.push_back(voter == self() ? now_.monotonic_ms : peers_[voter].in_sync_at_ms);
   const auto last_of_quorum = times.begin() + (settings_.nodes.quorum() - 1);
   std::ranges::nth_element(times, last_of_quorum, std::greater());
   return *last_of_quorum;

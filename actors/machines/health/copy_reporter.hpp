@@ -42,7 +42,7 @@ public:
   explicit copy_reporter(std::string node) : node_(std::move(node)) {}
 
   struct outcome {
-    std::vector<maintenance::owed> operations;
+    std::vector<maintenance::pending_operation> operations;
     bool vouches = true;
   };
   /// `copies`: all those of this node's parties. Call it about once a second.
@@ -57,7 +57,7 @@ private:
     bool is_confirmed = false;
     /// Since when this stored report has differed from what the node observes.
     std::optional<std::int64_t> differs_since_ms{};
-    std::optional<maintenance::owed> submitted{};
+    std::optional<maintenance::pending_operation> submitted{};
     std::int64_t submitted_ms = 0;
   };
   /// A token bucket. The unit is a millisecond of refilling.

@@ -67,17 +67,17 @@ public:
       : nodes_(nodes), moved_(moved), differences_(differences) {}
 
   diagnosis examine() {
-    look_for_twins();
+    check_twins();
     for (const auto& each : nodes_)
-      each.is_voter ? look_at(each) : look_at_observer(each);
-    look_at_usage();
-    look_at_open_erasures();
-    look_at_copies();
-    look_at_history();
-    look_at_fences();
-    look_at_links();
-    look_at_tables();
-    look_at_heights();
+      each.is_voter ? check_node(each) : check_observer(each);
+    check_usage();
+    check_open_erasures();
+    check_copies();
+    check_history();
+    check_fences();
+    check_links();
+    check_tables();
+    check_heights();
     judge();
     std::stable_sort(
         out_.findings.begin(), out_.findings.end(),
@@ -94,7 +94,7 @@ private:
   /// Finds nodes that run twice with the same key. A node that has seen both processes itself
   /// is believed. If the accused node only reports what peers have told it, f+1 voters must
   /// have told it, so that a faulty one cannot frame it.
-  void look_for_twins() {
+  void check_twins() {
     const std::size_t faulty =
         (std::ranges::count(nodes_, true, &node_facts::is_voter) - 1) / 3;
     std::map<std::string, std::set<std::string>> witnesses;
@@ -118,8 +118,8 @@ private:
     }
   }
 
-  void look_at(const node_facts& facts) {
-    if (!facts.reachable) return look_at_absent(facts);
+  void check_node(const node_facts& facts) {
+    if (!facts.reachable) return check_absent_node(facts);
     const auto& halted = facts.tree.halted;
     const auto& awaited = facts.tree.awaited_recovery;
     if (!halted.empty()) {
@@ -139,30 +139,30 @@ private:
       lost_.push_back({facts.name, why});
     }
     if (!awaited && facts.tree.bootstrapping) add(weight::harms, facts.name, "bootstrapping");
-    look_at_actors(facts);
-    look_at_disk(facts);
-    look_at_mempool(facts);
+    check_actors(facts);
+    check_disk(facts);
+    check_mempool(facts);
     if (const auto& clock = facts.tree.clock; !clock.empty())
       add(weight::harms, facts.name, "wrong_clock", {{"reason", clock}});
-    look_at_evidence(facts);
-    look_at_expiries(facts);
-    look_at_keys(facts);
-    look_at_erasure(facts);
-    look_at_upgrade(facts);
+    check_evidence(facts);
+    check_expiries(facts);
+    check_keys(facts);
+    check_erasure(facts);
+    check_upgrade(facts);
     if (const auto& problem = facts.tree.audit_problem; !problem.empty())
       add(weight::harms, facts.name, "audit_log_failing", {{"reason", problem}});
   }
 
   /// An observer gets the same findings as a voter, but none of them stops the mesh.
-  void look_at_observer(const node_facts& facts) {
-    look_at(facts);
+  void check_observer(const node_facts& facts) {
+    check_node(facts);
     std::erase_if(lost_, [&](const auto& each) { return each.first == facts.name; });
     for (auto& each : out_.findings)
       if (each.node == facts.name && each.severity == weight::stops)
         each.severity = weight::harms;
   }
 
-  void look_at_expiries(const node_facts& facts) {
+  void check_expiries(const node_facts& facts) {
     for (const auto& each : facts.tree.expiring) {
       const auto &account = each.account, &day = each.day;
       if (!account.empty())
@@ -177,7 +177,7 @@ private:
           {{"account", each.account}, {"day", each.day}});
   }
 
-  void look_at_erasure(const node_facts& facts) {
+  void check_erasure(const node_facts& facts) {
     const auto& now = facts.tree.erasure;
     if (now.rows > 0) add(weight::note, facts.name, "erasure_rows", {{"rows", now.rows}});
     if (!now.lack_of_space.empty())
@@ -194,7 +194,7 @@ private:
   }
 
   /// All nodes read the open erasures from the same tables, so the newest report is enough.
-  void look_at_open_erasures() {
+  void check_open_erasures() {
     const auto newest =
         std::ranges::max_element(nodes_, {}, [](const node_facts& x) { return x.tree.height; });
     if (newest == nodes_.end()) return;
@@ -207,7 +207,7 @@ private:
     }
   }
 
-  void look_at_upgrade(const node_facts& facts) {
+  void check_upgrade(const node_facts& facts) {
     const auto& now = facts.tree.upgrade;
     if (now.unsupported_version > 0)
       add(weight::harms, facts.name, "release_lacks_version",
@@ -223,7 +223,7 @@ private:
   }
 
   /// Several nodes can know the same copy, and it gets one finding.
-  void look_at_copies() {
+  void check_copies() {
     std::set<std::tuple<std::string, std::string, bool>> seen;
     std::set<std::string> silent_nodes;
     for (const auto& facts : nodes_)
@@ -231,14 +231,14 @@ private:
         if (copy.cause == "node_silent")
           silent_nodes.insert(copy.node);
         else if (seen.emplace(copy.account, copy.name, copy.is_comparison).second)
-          look_at_copy(copy);
+          check_copy(copy);
     // A node that is not reachable has a finding already.
     for (const auto& facts : nodes_)
       if (facts.reachable && silent_nodes.contains(facts.name))
         add(weight::note, facts.name, "copies_unknown");
   }
 
-  void look_at_copy(const introspection::copy_report& copy) {
+  void check_copy(const introspection::copy_report& copy) {
     if (copy.cause == "loading") return;
     add(copy.needs_person ? weight::harms : weight::note, copy.node, code_of(copy),
         {{"name", copy.name},
@@ -248,7 +248,7 @@ private:
   }
 
   /// All nodes count the same keys, so the first one that has findings is enough.
-  void look_at_keys(const node_facts& facts) {
+  void check_keys(const node_facts& facts) {
     if (facts.tree.encryption.empty() || std::exchange(has_seen_keys_, true)) return;
     for (const auto& field : facts.tree.encryption) {
       if (field.lost > 0)
@@ -265,7 +265,7 @@ private:
     }
   }
 
-  void look_at_evidence(const node_facts& facts) {
+  void check_evidence(const node_facts& facts) {
     for (const auto& node : nodes_)
       if (std::ranges::count(facts.tree.contradicting, node.name) > 0
           && accused_.insert(node.name).second)
@@ -273,7 +273,7 @@ private:
             {{"node", node.name}, {"witness", facts.name}});
   }
 
-  void look_at_absent(const node_facts& facts) {
+  void check_absent_node(const node_facts& facts) {
     if (refuses_key(facts)) {
       unasked_.push_back({facts.name, "refuses this operator key"});
       return add(weight::harms, facts.name, "key_refused");
@@ -293,11 +293,11 @@ private:
     default:
       break;
     }
-    look_at_unreachable(facts);
+    check_unreachable_node(facts);
   }
 
   /// A node that cannot be reached from here may still be connected to the others.
-  void look_at_unreachable(const node_facts& facts) {
+  void check_unreachable_node(const node_facts& facts) {
     if (facts.trouble.empty()) { // nobody has asked it; only the link is known
       lost_.push_back({facts.name, "cannot be reached"});
       return add(weight::stops, facts.name, "disconnected");
@@ -334,7 +334,7 @@ private:
     return "";
   }
 
-  void look_at_actors(const node_facts& facts) {
+  void check_actors(const node_facts& facts) {
     std::set<std::string> switched_off; // families
     for (const auto& actor : facts.tree.actors) {
       const auto& name = actor.name;
@@ -381,7 +381,7 @@ private:
     }
   }
 
-  void look_at_disk(const node_facts& facts) {
+  void check_disk(const node_facts& facts) {
     const auto& disk = facts.ledger.disk;
     const auto room = disk.free_bytes.value_or(-1);
     if (room >= 0 && room < little_room)
@@ -416,7 +416,7 @@ private:
       add(weight::harms, facts.name, "archive_failing", {{"reason", archive.problem}});
   }
 
-  void look_at_mempool(const node_facts& facts) {
+  void check_mempool(const node_facts& facts) {
     if (const auto missing = facts.mempool.missing; missing > 0)
       add(weight::note, facts.name, "fetching", {{"batches", missing}});
     const auto queued = facts.mempool.queued_operations,
@@ -426,7 +426,7 @@ private:
   }
 
   /// All nodes know what the voters hold, so one report is enough.
-  void look_at_history() {
+  void check_history() {
     const node_facts* worst = nullptr;
     for (const auto& witness : nodes_)
       if (const auto& known = witness.ledger.history;
@@ -440,14 +440,14 @@ private:
   }
 
   /// All nodes know the usage of all, so one report for each is enough.
-  void look_at_usage() {
+  void check_usage() {
     std::set<std::string> reported;
     for (const auto& witness : nodes_)
       for (const auto& used : witness.tree.usage)
-        if (reported.insert(used.node).second) look_at_usage(used);
+        if (reported.insert(used.node).second) check_usage(used);
   }
 
-  void look_at_usage(const usage_report& used) {
+  void check_usage(const usage_report& used) {
     const auto& node = used.node;
     const auto left = used.budget_left_bytes;
     if (left == 0)
@@ -471,7 +471,7 @@ private:
 
   /// S30.9: finds links that are refused because only one side has accepted a recovery. A
   /// faulty peer can name any plan, so such a finding does not count as stopping the mesh.
-  void look_at_fences() {
+  void check_fences() {
     std::set<std::string> old_copies;
     for (const auto& each : nodes_)
       for (const auto& link : each.links.peers) {
@@ -484,7 +484,7 @@ private:
       }
   }
 
-  void look_at_links() {
+  void check_links() {
     std::set<std::string> running;
     for (const auto& each : nodes_)
       if (each.reachable) running.insert(each.name);
@@ -504,7 +504,7 @@ private:
       }
   }
 
-  void look_at_tables() {
+  void check_tables() {
     for (const auto& each : differences_) {
       std::string holds;
       for (const auto& [node, held] : each.holds)
@@ -519,7 +519,7 @@ private:
               {{"peer", name_of(peer.node)}, {"height", height}});
   }
 
-  void look_at_heights() {
+  void check_heights() {
     std::int64_t highest = 0;
     for (const auto& each : nodes_)
       highest = std::max(highest, each.tree.height);

@@ -4,15 +4,15 @@
 
 namespace tallymesh::maintenance {
 
-operation_id id_of(const digest& chain, node_index self, const owed& debt,
+operation_id id_of(const digest& chain, node_index self, const pending_operation& pending,
                    std::uint32_t attempt) {
   const std::uint8_t numbers[] = {
       static_cast<std::uint8_t>(self),          static_cast<std::uint8_t>(self >> 8),
       static_cast<std::uint8_t>(attempt),       static_cast<std::uint8_t>(attempt >> 8),
       static_cast<std::uint8_t>(attempt >> 16), static_cast<std::uint8_t>(attempt >> 24)};
   const auto sum =
-      hash(digest_kind::record, {as_bytes("maintenance"), chain.raw, as_bytes(debt.contract),
-                                 as_bytes(debt.action), as_bytes(debt.purpose), numbers});
+      hash(digest_kind::record, {as_bytes("maintenance"), chain.raw, as_bytes(pending.contract),
+                                 as_bytes(pending.action), as_bytes(pending.purpose), numbers});
   operation_id id;
   std::copy_n(sum.raw.begin(), id.raw.size(), id.raw.begin());
   return id;
@@ -30,10 +30,10 @@ std::int64_t machine::rest_after(std::uint32_t attempt) const {
 /// Goes through the attempts from the first one on, until it finds one without a receipt. A
 /// later attempt first enters `under_way_` without being submitted, which makes it pause. It is
 /// returned when this time has passed.
-std::optional<operation_id> machine::next_id(const owed& debt, const fate& known,
-                                             std::int64_t now_ms) {
+std::optional<operation_id> machine::next_id(const pending_operation& pending,
+                                             const fate& known, std::int64_t now_ms) {
   for (std::uint32_t attempt = 0;; ++attempt) {
-    const auto id = id_of(set_.chain, set_.self, debt, attempt);
+    const auto id = id_of(set_.chain, set_.self, pending, attempt);
     const auto at = under_way_.find(id);
     if (at != under_way_.end() && at->second > now_ms) return std::nullopt;
     if (hopeless_.contains(id)) return std::nullopt;
@@ -46,28 +46,29 @@ std::optional<operation_id> machine::next_id(const owed& debt, const fate& known
     if (came->ok()) return std::nullopt; // stored after the task has read the tables
     if (passes(came->result)) continue;
     hopeless_.insert(id);
-    given_up_.emplace_back(debt.contract + "." + debt.action + " for " + debt.purpose, *came);
+    given_up_.emplace_back(pending.contract + "." + pending.action + " for " + pending.purpose,
+                           *came);
     return std::nullopt;
   }
 }
 
-std::vector<operation> machine::take(const std::vector<owed>& all, const fate& known,
-                                     std::int64_t now_ms) {
+std::vector<operation> machine::take(const std::vector<pending_operation>& all,
+                                     const fate& known, std::int64_t now_ms) {
   std::vector<operation> out;
-  for (const auto& debt : all) {
-    if (debt.not_before_ms > now_ms) {
+  for (const auto& pending : all) {
+    if (pending.not_before_ms > now_ms) {
       postponed_ms_ =
-          std::min(postponed_ms_ > now_ms ? *postponed_ms_ : INT64_MAX, debt.not_before_ms);
+          std::min(postponed_ms_ > now_ms ? *postponed_ms_ : INT64_MAX, pending.not_before_ms);
       continue;
     }
-    const auto id = next_id(debt, known, now_ms);
+    const auto id = next_id(pending, known, now_ms);
     if (!id) continue;
     if (!under_way_.contains(*id) && under_way_.size() >= set_.at_once) break;
     under_way_[*id] = now_ms + set_.patience_ms;
     out.push_back({.id = *id,
-                   .contract = debt.contract,
-                   .action = debt.action,
-                   .arguments = debt.arguments,
+                   .contract = pending.contract,
+                   .action = pending.action,
+                   .arguments = pending.arguments,
                    .author = set_.account,
                    .valid_until_ms = now_ms + set_.valid_ms});
   }
@@ -103,7 +104,7 @@ void machine::forget_stale(std::int64_t now_ms) {
   std::erase_if(under_way_, [&](const auto& each) { return each.second <= now_ms; });
 }
 
-std::optional<std::int64_t> machine::look_at_ms() const {
+std::optional<std::int64_t> machine::next_run_ms() const {
   auto first = postponed_ms_;
   for (const auto& [id, until] : under_way_)
     first = std::min(first.value_or(until), until);

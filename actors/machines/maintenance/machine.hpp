@@ -1,7 +1,7 @@
 // Decides when the maintenance actor submits an operation of the node itself, and with which
 // id. Pure; owned by the maintenance actor.
 //
-// A task (`duty`) reads the tables and returns the operations that are due, again and again
+// A task reads the tables and returns the operations that are due, again and again
 // until the tables show their effect. The node keeps no queue on disk. Suppose that it submits
 // an operation, restarts, and finds it still due. With a random id it would be executed twice.
 // So the id is computed from the purpose of the operation, and the chain executes each id once.
@@ -25,7 +25,7 @@
 namespace tallymesh::maintenance {
 
 /// An operation that this node must submit in the name of its account `node`.
-struct owed {
+struct pending_operation {
   std::string contract, action;
   value_map arguments;
   /// Unique for this contract and action, for example "erasure 0a…" or "row 17".
@@ -36,7 +36,7 @@ struct owed {
 /// There is another attempt, with another id, only if the previous one was refused for a
 /// temporary reason. The number of attempts is not limited, but each pause is twice as long as
 /// the last one.
-operation_id id_of(const digest& chain, node_index self, const owed& debt,
+operation_id id_of(const digest& chain, node_index self, const pending_operation& pending,
                    std::uint32_t attempt);
 
 struct settings {
@@ -59,7 +59,7 @@ public:
   explicit machine(settings with) : set_(std::move(with)) {}
 
   /// `all`: the operations of one task that are due. Returns those to submit now.
-  std::vector<operation> take(const std::vector<owed>& all, const fate& known,
+  std::vector<operation> take(const std::vector<pending_operation>& all, const fate& known,
                               std::int64_t now_ms);
   /// The mempool's answer to operations that `take` returned.
   void answered(const std::vector<operation_id>& ids,
@@ -77,13 +77,14 @@ public:
 
   std::size_t under_way() const { return under_way_.size(); }
   /// When the tasks must run again; none: when the tables change.
-  std::optional<std::int64_t> look_at_ms() const;
+  std::optional<std::int64_t> next_run_ms() const;
   /// Operations that were refused for good, with their receipts. Returns each one once.
   std::vector<std::pair<std::string, receipt>> take_given_up();
 
 private:
   /// The id of the next attempt; none if no attempt is due.
-  std::optional<operation_id> next_id(const owed& debt, const fate& known, std::int64_t now_ms);
+  std::optional<operation_id> next_id(const pending_operation& pending, const fate& known,
+                                      std::int64_t now_ms);
   std::int64_t rest_after(std::uint32_t attempt) const;
 
   settings set_;

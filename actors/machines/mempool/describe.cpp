@@ -6,7 +6,7 @@ namespace tallymesh::mempool {
 
 introspection::mempool_report machine::describe(std::int64_t now_ms) const {
   introspection::mempool_report out;
-  const auto seen = look();
+  const auto seen = take_snapshot();
   out.queued_operations = seen.queued_operations;
   out.queued_bytes = seen.queued_bytes;
   out.max_queued_operations = settings_.queue_operations;

@@ -1048,7 +1048,7 @@ void machine::schedule() {
   out_.emplace_back(set_alarm{next});
 }
 
-snapshot machine::look() const {
+snapshot machine::take_snapshot() const {
   snapshot out;
   out.queued_operations = submitted_.queued().operations + courier_.size();
   out.queued_bytes = submitted_.queued().bytes;

@@ -164,7 +164,7 @@ public:
   void take_over(machine&& old);
 
   std::vector<effect> handle(event happened);
-  snapshot look() const;
+  snapshot take_snapshot() const;
   /// Everything the shell shows (describe.cpp).
   introspection::mempool_report describe(std::int64_t now_ms) const;
   /// True if an operation with this id was accepted here and is not final.

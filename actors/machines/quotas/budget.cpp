@@ -87,7 +87,7 @@ bool balance::is_reserved(const operation& operation) const {
   if (is_answer(operation)
       || (operation.author == contracts::node_account
           && is_one_of(operation, "mesh", {"checkpoint", "confirm_checkpoint"})))
-    return budget_left() > 0 || reserve_used < duty_reserve_bytes
+    return budget_left() > 0 || reserve_used < task_reserve_bytes
            || (is_answer(operation) && prepaid > 0);
   if (operation.contract != "mesh") return false;
   // A vote on nodes takes effect only with the keys for the next epoch.

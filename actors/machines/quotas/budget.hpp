@@ -21,7 +21,7 @@ namespace tallymesh::quotas {
 /// What a node can use beyond its budget, for the operations that `is_reserved` selects.
 constexpr std::uint64_t reserve_bytes = 16 << 20;
 /// The part of the reserve that checkpoints and answers can use. The rest stays for votes.
-constexpr std::uint64_t duty_reserve_bytes = 4 << 20;
+constexpr std::uint64_t task_reserve_bytes = 4 << 20;
 /// Budgets are refilled in steps, so that not each block resumes a single operation.
 constexpr std::int64_t refill_step_ms = 10'000;
 

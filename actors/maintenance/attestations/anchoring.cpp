@@ -72,7 +72,7 @@ private:
 
 /// Where the last anchor of this file on the chain ends; 0 if it has none.
 result<std::uint64_t> anchored_bytes(const node::context& context, const std::string& file) {
-  const auto rules = context.in_force.look();
+  const auto rules = context.in_force.current();
   const auto& table = *rules->find_table(contracts::audit::anchors_table);
   const auto key_at = [&](std::int64_t start) {
     return encode_key(table, table.key, value_list{context.config.node, file, start});
@@ -87,9 +87,9 @@ result<std::uint64_t> anchored_bytes(const node::context& context, const std::st
 }
 
 /// Nothing if the file has no whole line after `start`. Errors: not_found, storage.
-result<std::optional<owed>> next_anchor(const audit::log& log, const api::audit_file& file,
-                                        std::uint64_t start) {
-  if (start >= file.size_bytes) return std::optional<owed>();
+result<std::optional<pending_operation>>
+next_anchor(const audit::log& log, const api::audit_file& file, std::uint64_t start) {
+  if (start >= file.size_bytes) return std::optional<pending_operation>();
   TALLYMESH_TRY(auto text,
                 audit::read_span(log.directory, file.name, start, file.size_bytes - start));
   // The lines must be on disk before they are anchored. Otherwise a loss of power could take
@@ -105,27 +105,28 @@ result<std::optional<owed>> next_anchor(const audit::log& log, const api::audit_
     if (!line) break;
     if (const auto entry = audit::parse_entry(*line)) sums.add(*entry);
   }
-  if (lines == 0) return std::optional<owed>();
+  if (lines == 0) return std::optional<pending_operation>();
   text.resize(text.size() - rest.size());
   const auto sha256 = plain_sha256(as_bytes(text));
-  return std::optional(owed{"audit", "anchor",
-                            contracts::make_row({{"file", file.name},
-                                                 {"start", static_cast<std::int64_t>(start)},
-                                                 {"size_bytes", std::ssize(text)},
-                                                 {"lines", lines},
-                                                 {"sha256", to_bytes(sha256.raw)},
-                                                 {"keep_days", log.settings.keep_days},
-                                                 {"activity", sums.rows()}}),
-                            file.name + " " + std::to_string(start) + " " + sha256.hex()});
+  return std::optional(
+      pending_operation{"audit", "anchor",
+                        contracts::make_row({{"file", file.name},
+                                             {"start", static_cast<std::int64_t>(start)},
+                                             {"size_bytes", std::ssize(text)},
+                                             {"lines", lines},
+                                             {"sha256", to_bytes(sha256.raw)},
+                                             {"keep_days", log.settings.keep_days},
+                                             {"activity", sums.rows()}}),
+                        file.name + " " + std::to_string(start) + " " + sha256.hex()});
 }
 
 /// A round anchors what the files have when it begins, with one operation at a time.
 struct anchoring_state {
-  std::int64_t next_round_ms = 0;      ///< monotonic
-  std::deque<api::audit_file> files{}; ///< the rest of the round
-  std::optional<owed> pending{};       ///< for the first of them
+  std::int64_t next_round_ms = 0;             ///< monotonic
+  std::deque<api::audit_file> files{};        ///< the rest of the round
+  std::optional<pending_operation> pending{}; ///< for the first of them
 
-  result<std::vector<owed>> look(const node::context& context, std::size_t limit) {
+  result<std::vector<pending_operation>> run(const node::context& context, std::size_t limit) {
     auto& log = *context.audit;
     if (const auto now_ms = node::now().monotonic_ms; now_ms >= next_round_ms) {
       next_round_ms = now_ms + log.settings.anchor_interval.count();
@@ -146,19 +147,19 @@ struct anchoring_state {
       }
       if (pending) return std::vector{*pending};
     }
-    return std::vector<owed>();
+    return std::vector<pending_operation>();
   }
 };
 
 } // namespace
 
-duty anchoring(const node::context& context) {
+task anchoring(const node::context& context) {
   const auto state = std::make_shared<anchoring_state>();
   state->next_round_ms =
       node::now().monotonic_ms + context.config.audit.anchor_interval.count();
   return {.name = "anchor the audit log",
           .tables = {contracts::audit::anchors_table},
-          .look = std::bind_front(&anchoring_state::look, state),
+          .run = std::bind_front(&anchoring_state::run, state),
           .resume_at_ms = [state] { return state->next_round_ms; },
           .has_local_work = true};
 }

@@ -6,10 +6,10 @@
 // the last one of its file has ended, which the task reads from the chain.
 #pragma once
 
-#include "actors/maintenance/duty.hpp"
+#include "actors/maintenance/task.hpp"
 
 namespace tallymesh::maintenance {
 
-duty anchoring(const node::context& context);
+task anchoring(const node::context& context);
 
 } // namespace tallymesh::maintenance

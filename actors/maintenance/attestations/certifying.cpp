@@ -96,7 +96,7 @@ private:
 
 class certifier {
 public:
-  result<std::vector<owed>> look(const node::context& context, std::size_t limit) {
+  result<std::vector<pending_operation>> run(const node::context& context, std::size_t limit) {
     if (retry_at_ms_ <= node::now().monotonic_ms) {
       retry_at_ms_.reset();
       postponed_.clear();
@@ -113,7 +113,7 @@ public:
     std::vector<order> open;
     for (const auto& [id, begun] : begun_)
       open.push_back({.id = id, .quota = begun.quota});
-    const auto rules = context.in_force.look();
+    const auto rules = context.in_force.current();
     for (const auto& node : rules->mesh().parties) {
       if (!node.has_node()) continue;
       for (const auto& quota : {node.name, '@' + node.name})
@@ -135,7 +135,7 @@ public:
       }
     }
     is_unfinished_ = open.size() > 1 || !begun_.empty();
-    std::vector<owed> all;
+    std::vector<pending_operation> all;
     for (const auto& [id, statement] : statements_)
       if (all.size() < limit) all.push_back(statement.operation);
     return all;
@@ -160,7 +160,7 @@ private:
   };
 
   struct signed_statement {
-    owed operation;
+    pending_operation operation;
     std::int64_t signed_ms = 0; ///< by the time of the chain
   };
 
@@ -279,7 +279,7 @@ private:
         next_order.order_height,
         salt_digest,
         next_order.prefix};
-    owed statement{
+    pending_operation statement{
         .contract = "reconciliation",
         .action = "attest",
         .arguments = contracts::make_row(
@@ -307,12 +307,12 @@ private:
 
 } // namespace
 
-duty certifying() {
+task certifying() {
   const auto state = std::make_shared<certifier>();
   return {.name = "certificates of consistency",
           .tables = {std::string(reconciliation::certificates_table)},
-          .look = [state](const node::context& context,
-                          std::size_t limit) { return state->look(context, limit); },
+          .run = [state](const node::context& context,
+                         std::size_t limit) { return state->run(context, limit); },
           .is_unfinished = [state] { return state->is_unfinished(); },
           .resume_at_ms = [state] { return state->resume_at_ms(); },
           .rests = true};

@@ -8,10 +8,10 @@
 // memory only, so a restart begins a digest again.
 #pragma once
 
-#include "actors/maintenance/duty.hpp"
+#include "actors/maintenance/task.hpp"
 
 namespace tallymesh::maintenance {
 
-duty certifying();
+task certifying();
 
 } // namespace tallymesh::maintenance

@@ -9,7 +9,7 @@ namespace {
 
 class delivery_confirmer {
 public:
-  result<std::vector<owed>> look(const node::context& context, std::size_t limit) {
+  result<std::vector<pending_operation>> run(const node::context& context, std::size_t limit) {
     TALLYMESH_CHECK(forget_confirmed(context));
     const auto now = node::now();
     if (sent_.empty() && (!due_ms_ || *due_ms_ <= now.monotonic_ms)) {
@@ -21,14 +21,14 @@ public:
         sent_ = std::move(open);
       }
     }
-    if (sent_.empty() || limit == 0) return std::vector<owed>();
+    if (sent_.empty() || limit == 0) return std::vector<pending_operation>();
     value_list inboxes;
     for (const auto& [party, last] : sent_)
       inboxes.emplace_back(contracts::make_row({{"last", last}, {"party", party}}));
     const auto& [party, last] = *sent_.begin();
-    return std::vector<owed>{{"distribution", "confirm",
-                              contracts::make_row({{"inboxes", std::move(inboxes)}}),
-                              "deliveries up to " + std::to_string(last) + " for " + party}};
+    return std::vector<pending_operation>{
+        {"distribution", "confirm", contracts::make_row({{"inboxes", std::move(inboxes)}}),
+         "deliveries up to " + std::to_string(last) + " for " + party}};
   }
   std::optional<std::int64_t> resume_at_ms() const { return due_ms_; }
 
@@ -47,7 +47,7 @@ private:
 
   /// The inboxes with unconfirmed deliveries, of this node and of the parties that it hosts.
   static result<inbox_map> unconfirmed(const node::context& context) {
-    const auto rules = context.in_force.look();
+    const auto rules = context.in_force.current();
     const auto& mesh = rules->mesh();
     inbox_map open;
     for (node_index i = 0; i < mesh.parties.size(); ++i) {
@@ -65,7 +65,7 @@ private:
   /// Removes inboxes from the front of `sent_` while the chain has their confirmation, or their
   /// party has moved to another host.
   result<void> forget_confirmed(const node::context& context) {
-    const auto rules = context.in_force.look();
+    const auto rules = context.in_force.current();
     for (auto at = sent_.begin(); at != sent_.end(); at = sent_.erase(at)) {
       TALLYMESH_TRY(const auto applied, applied_number(context, at->first));
       if (applied < at->second
@@ -77,7 +77,7 @@ private:
 
   static result<std::int64_t> applied_number(const node::context& context,
                                              const std::string& party) {
-    const auto rules = context.in_force.look();
+    const auto rules = context.in_force.current();
     const auto& table = *rules->find_table(contracts::distribution::inboxes_table);
     TALLYMESH_TRY(const auto inbox, context.ledger->tables.row(
                                         table.full_name, *contracts::key_of(table, {party})));
@@ -88,7 +88,7 @@ private:
   /// taken needs no confirmation.
   static result<std::int64_t> newest_open(const node::context& context,
                                           const std::string& party) {
-    const auto rules = context.in_force.look();
+    const auto rules = context.in_force.current();
     const auto& table = *rules->find_table(contracts::distribution::deliveries_table);
     const auto open = contracts::keys_with(
         contracts::encode_key(table, table.indexes[by_state], value_list{party, "open"}), true);
@@ -110,12 +110,12 @@ private:
 
 } // namespace
 
-duty confirm_deliveries() {
+task confirm_deliveries() {
   const auto state = std::make_shared<delivery_confirmer>();
   return {
       .name = "confirming deliveries",
       .tables = {contracts::distribution::inboxes_table, std::string(contracts::parties_table)},
-      .look = std::bind_front(&delivery_confirmer::look, state),
+      .run = std::bind_front(&delivery_confirmer::run, state),
       .resume_at_ms = std::bind_front(&delivery_confirmer::resume_at_ms, state),
       .has_local_work = true}; // so that a node that submits nothing stops waking up
 }

@@ -5,11 +5,11 @@
 // confirmation stays the same until the chain has it; later deliveries wait for the next one.
 #pragma once
 
-#include "actors/maintenance/duty.hpp"
+#include "actors/maintenance/task.hpp"
 
 namespace tallymesh::maintenance {
 
 /// One operation confirms all deliveries so far, at most every ten seconds.
-duty confirm_deliveries();
+task confirm_deliveries();
 
 } // namespace tallymesh::maintenance

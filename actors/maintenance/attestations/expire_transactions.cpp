@@ -7,10 +7,11 @@ namespace tallymesh::maintenance {
 
 /// The operations for all deadlines that have passed, and for the next deadline. That one is
 /// not submitted yet, but makes the maintenance actor set its timer.
-static result<std::vector<owed>> due_expiries(const node::context& context, std::size_t limit) {
+static result<std::vector<pending_operation>> due_expiries(const node::context& context,
+                                                           std::size_t limit) {
   namespace open = contracts::open_transactions;
   constexpr std::int64_t clock_margin_ms = 500; // so that it has also passed for the leader
-  const auto rules = context.in_force.look();
+  const auto rules = context.in_force.current();
   const auto& table = *rules->find_table(open::table_name);
   const auto range = contracts::keys_with(
       contracts::encode_key(table, table.indexes[open::by_deadline], value_list{"open"}));
@@ -22,7 +23,7 @@ static result<std::vector<owed>> due_expiries(const node::context& context, std:
                                                         keys.push_back(to_bytes(row_key));
                                                         return true;
                                                       }));
-  std::vector<owed> due;
+  std::vector<pending_operation> due;
   for (const auto& key : keys) {
     TALLYMESH_TRY(const auto stored, context.ledger->tables.row(table.full_name, key));
     if (!stored.row) continue; // it has just ended
@@ -40,10 +41,10 @@ static result<std::vector<owed>> due_expiries(const node::context& context, std:
   return due;
 }
 
-duty expire_transactions() {
+task expire_transactions() {
   return {.name = "deadlines of transactions",
           .tables = {std::string(contracts::open_transactions::table_name)},
-          .look = due_expiries,
+          .run = due_expiries,
           .is_for = [](const contracts::mesh_facts::party& x) { return x.votes(); }};
 }
 

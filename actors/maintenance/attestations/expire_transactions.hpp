@@ -3,10 +3,10 @@
 // actor's thread.
 #pragma once
 
-#include "actors/maintenance/duty.hpp"
+#include "actors/maintenance/task.hpp"
 
 namespace tallymesh::maintenance {
 
-duty expire_transactions();
+task expire_transactions();
 
 } // namespace tallymesh::maintenance

@@ -17,7 +17,8 @@ using contracts::text_in;
 class copy_observer {
 public:
   explicit copy_observer(node::context& context)
-      : context_(context), rules_(context.in_force.look()), tables_(*context.ledger, rules_) {}
+      : context_(context), rules_(context.in_force.current()),
+        tables_(*context.ledger, rules_) {}
 
   result<std::vector<health::copy_facts>> observe() {
     const auto& mesh = rules_->mesh();
@@ -157,7 +158,7 @@ private:
     const auto missing_ms = context_.ledger->blocks.time_of(*sync.applied_height + 1);
     if (missing_ms && sync.reported_wall_ms - *missing_ms <= sync.max_lag_ms) return {};
     result<block_height> changed = block_height{0};
-    TALLYMESH_CHECK(context_.ledger->look([&](const storage::ledger_view& view) {
+    TALLYMESH_CHECK(context_.ledger->with_view([&](const storage::ledger_view& view) {
       changed = view.last_change_of(table.table, context_.registry.height() + 1);
     }));
     if (!changed) return changed.error();
@@ -199,10 +200,10 @@ private:
 
 } // namespace
 
-duty report_copies(node::context& context) {
-  const auto look = [&context, reporter = health::copy_reporter(context.config.node)](
-                        const node::context&,
-                        std::size_t limit) mutable -> result<std::vector<owed>> {
+task report_copies(node::context& context) {
+  const auto run = [&context, reporter = health::copy_reporter(context.config.node)](
+                       const node::context&,
+                       std::size_t limit) mutable -> result<std::vector<pending_operation>> {
     TALLYMESH_TRY(const auto copies, copy_observer(context).observe());
     auto [operations, vouches] = reporter.step(copies, node::now());
     // A node that has halted keeps its links, and its copies seem to have all its blocks. So a
@@ -212,7 +213,7 @@ duty report_copies(node::context& context) {
     if (operations.size() > limit) operations.resize(limit);
     return std::move(operations);
   };
-  return {.name = "report the state of copies", .look = look, .rests = true, .is_polled = true};
+  return {.name = "report the state of copies", .run = run, .rests = true, .is_polled = true};
 }
 
 } // namespace tallymesh::maintenance

@@ -2,10 +2,10 @@
 // facts; machines/health/copy_reporter.hpp explains what is reported when.
 #pragma once
 
-#include "actors/maintenance/duty.hpp"
+#include "actors/maintenance/task.hpp"
 
 namespace tallymesh::maintenance {
 
-duty report_copies(node::context& context);
+task report_copies(node::context& context);
 
 } // namespace tallymesh::maintenance

@@ -28,7 +28,7 @@ public:
                                          proposals.full_name, 0, prefix, {}, max_proposals));
       for (const auto& each : open.entries)
         TALLYMESH_CHECK(
-            look_at(context, rules, contracts::row_view(each.row).value_of("digest")));
+            survey_row(context, rules, contracts::row_view(each.row).value_of("digest")));
     }
     return is_found_;
   }
@@ -38,8 +38,8 @@ private:
 
   /// Only searches the proposed source for the word "encrypted", and leaves parsing to the
   /// verification. A false match just publishes a key that nobody needs.
-  result<void> look_at(const node::context& context, const contracts::contract_set& rules,
-                       const value& source_digest) {
+  result<void> survey_row(const node::context& context, const contracts::contract_set& rules,
+                          const value& source_digest) {
     if (source_digest.is_null() || is_found_) return {};
     const auto key = *contracts::key_of(*rules.find_table(sources_table), {source_digest});
     TALLYMESH_TRY(const auto stored, context.ledger->tables.row(sources_table, key));
@@ -52,21 +52,23 @@ private:
   bool is_found_ = false;
 };
 
-result<std::vector<owed>> publication_due(const node::context& context, key_demand& demand) {
-  const auto rules = context.in_force.look();
+result<std::vector<pending_operation>> publication_due(const node::context& context,
+                                                       key_demand& demand) {
+  const auto rules = context.in_force.current();
   TALLYMESH_TRY(const bool is_needed, demand.exists(context, *rules));
-  if (!is_needed || context.keyring.empty()) return std::vector<owed>();
+  if (!is_needed || context.keyring.empty()) return std::vector<pending_operation>();
   const auto& self = rules->mesh().parties[context.self()];
   node::key_directory directory(*context.ledger, *rules);
   TALLYMESH_TRY(const auto* published, directory.published_by(context.self()));
   auto arguments = encryption::publication(self.name, context.keyring, context.link_key);
   if (!published->valid.empty() && *find(published->row, "keys") == *find(arguments, "keys"))
-    return std::vector<owed>();
+    return std::vector<pending_operation>();
   auto purpose =
       fmt::format("keys {} after height {}", find(arguments, "link_proof")->to_text(),
                   published->changed.height);
-  return std::vector<owed>{{"encryption", "publish", std::move(arguments), std::move(purpose),
-                            encryption::may_publish_at_ms(published->row, self)}};
+  return std::vector<pending_operation>{{"encryption", "publish", std::move(arguments),
+                                         std::move(purpose),
+                                         encryption::may_publish_at_ms(published->row, self)}};
 }
 
 /// Counts the keys in parts, and starts again if the tables have changed during a count.
@@ -77,15 +79,15 @@ public:
 
   bool is_unfinished() const { return survey_.has_value(); }
 
-  result<std::vector<owed>> look(const node::context& context) {
-    if (!survey_) survey_.emplace(context.in_force.look());
+  result<std::vector<pending_operation>> run(const node::context& context) {
+    if (!survey_) survey_.emplace(context.in_force.current());
     TALLYMESH_TRY(const bool has_more, survey_->advance(*context.ledger));
-    if (has_more) return std::vector<owed>();
+    if (has_more) return std::vector<pending_operation>();
     registry_.set(survey_->reports());
     survey_.reset();
-    if (has_changed) survey_.emplace(context.in_force.look());
+    if (has_changed) survey_.emplace(context.in_force.current());
     has_changed = false;
-    return std::vector<owed>();
+    return std::vector<pending_operation>();
   }
 
   bool has_changed = false;
@@ -97,11 +99,11 @@ private:
 
 } // namespace
 
-duty publishing_keys() {
+task publishing_keys() {
   return {.name = "publishing keys",
           .tables = {contracts_table, "mesh.proposals", std::string(contracts::members_table),
                      std::string(encryption::readers_table)},
-          .look =
+          .run =
               [demand = key_demand()](const node::context& context, std::size_t) mutable {
                 return publication_due(context, demand);
               },
@@ -109,14 +111,14 @@ duty publishing_keys() {
           .rests = true};
 }
 
-duty surveying_keys(node::context& context) {
+task surveying_keys(node::context& context) {
   const auto state = std::make_shared<surveyor>(context.reports.data_keys);
   return {
       .name = "counting keys",
       .tables = {contracts_table, std::string(contracts::members_table),
                  std::string(contracts::parties_table), std::string(encryption::readers_table),
                  std::string(encryption::keys_table)},
-      .look = [state](const node::context& shared, std::size_t) { return state->look(shared); },
+      .run = [state](const node::context& shared, std::size_t) { return state->run(shared); },
       .is_unfinished = [state] { return state->is_unfinished(); },
       .rests = true,
       .on_change = [state] { state->has_changed = state->is_unfinished(); }};

@@ -2,12 +2,12 @@
 // (contracts/encryption.md). Maintenance actor's thread.
 #pragma once
 
-#include "actors/maintenance/duty.hpp"
+#include "actors/maintenance/task.hpp"
 
 namespace tallymesh::maintenance {
 
-duty publishing_keys();
+task publishing_keys();
 /// Counts the data keys for `why`. It submits nothing.
-duty surveying_keys(node::context& context);
+task surveying_keys(node::context& context);
 
 } // namespace tallymesh::maintenance

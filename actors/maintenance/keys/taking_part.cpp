@@ -12,11 +12,11 @@ class participant {
 public:
   explicit participant(node::context& context) : context_(context) {}
 
-  result<std::vector<owed>> look() {
+  result<std::vector<pending_operation>> run() {
     const auto epoch = context_.epoch();
-    const auto rules = context_.in_force.look();
+    const auto rules = context_.in_force.current();
     const auto& self = rules->mesh().parties[context_.self()];
-    std::vector<owed> all;
+    std::vector<pending_operation> all;
     if (self.role == role::invited) all.push_back({"mesh", "started", {}, self.link_key.hex()});
     if (rules->mesh().newest.epoch != epoch->members.epoch) return all; // S21.5
     if (self.role == role::voter || self.role == role::candidate)
@@ -39,8 +39,8 @@ private:
 
   /// Offers a vote key for the next epoch: if the mesh waits for one, or if this node has no
   /// key that it may use. It offers none for an epoch whose VM it cannot run.
-  result<void> add_offer(std::vector<owed>& all, const contracts::contract_set& rules,
-                         bool has_key) {
+  result<void> add_offer(std::vector<pending_operation>& all,
+                         const contracts::contract_set& rules, bool has_key) {
     const auto& mesh = rules.mesh();
     const auto& self = mesh.parties[context_.self()];
     const auto& members = *rules.find_table(contracts::members_table);
@@ -61,7 +61,7 @@ private:
     // again. That needs a new id, so the purpose has the height of the row's last change.
     all.push_back(
         {"mesh", "ready",
-         contracts::membership::offer(mesh, self.name, context_.registry.look().height, key,
+         contracts::membership::offer(mesh, self.name, context_.registry.current().height, key,
                                       context_.link_key),
          fmt::format("key {} of epoch {} after height {}", key.public_part().hex(), epoch,
                      stored_member.last.height),
@@ -75,12 +75,12 @@ private:
 
 } // namespace
 
-duty taking_part(node::context& context) {
+task taking_part(node::context& context) {
   return {
       .name = "membership",
       .tables = {std::string(contracts::members_table), std::string(contracts::next_vm_table)},
-      .look = [state = participant(context)](const node::context&,
-                                             std::size_t) mutable { return state.look(); },
+      .run = [state = participant(context)](const node::context&,
+                                            std::size_t) mutable { return state.run(); },
       .is_for = [](const contracts::mesh_facts::party&) { return true; }};
 }
 

@@ -2,11 +2,11 @@
 // contracts/membership.md.
 #pragma once
 
-#include "actors/maintenance/duty.hpp"
+#include "actors/maintenance/task.hpp"
 
 namespace tallymesh::maintenance {
 
 /// Creates a vote key before it offers it.
-duty taking_part(node::context& context);
+task taking_part(node::context& context);
 
 } // namespace tallymesh::maintenance

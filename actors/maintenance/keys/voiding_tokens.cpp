@@ -5,9 +5,9 @@
 
 namespace tallymesh::maintenance {
 
-static result<std::vector<owed>> unrecorded_tokens(const node::context& context,
-                                                   std::size_t limit) {
-  std::vector<owed> all;
+static result<std::vector<pending_operation>> unrecorded_tokens(const node::context& context,
+                                                                std::size_t limit) {
+  std::vector<pending_operation> all;
   const auto tokens = configs::token_list::load(context.config.gateway.tokens_file);
   if (!tokens) return all; // the gateway reports it
   for (const auto& each : tokens->void_tokens()) {
@@ -22,10 +22,10 @@ static result<std::vector<owed>> unrecorded_tokens(const node::context& context,
   return all;
 }
 
-duty voiding_tokens() {
+task voiding_tokens() {
   return {.name = "void tokens",
           .tables = {std::string(contracts::accounts::void_tokens_table)},
-          .look = unrecorded_tokens};
+          .run = unrecorded_tokens};
 }
 
 } // namespace tallymesh::maintenance

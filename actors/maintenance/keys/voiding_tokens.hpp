@@ -2,10 +2,10 @@
 // older tokens file is restored. Any thread.
 #pragma once
 
-#include "actors/maintenance/duty.hpp"
+#include "actors/maintenance/task.hpp"
 
 namespace tallymesh::maintenance {
 
-duty voiding_tokens();
+task voiding_tokens();
 
 } // namespace tallymesh::maintenance

@@ -1,7 +1,7 @@
 #include "actors/maintenance/proposals/advance_changes.hpp"
 
 #include "actors/runtime/tables/ledger_tables.hpp"
-#include "contracts/builtin/mesh/misfits.hpp"
+#include "contracts/builtin/mesh/invalid_rows.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/change_steps.hpp"
 #include "contracts/execution/engine.hpp"
@@ -14,11 +14,11 @@ static constexpr std::int64_t invalid_row_check_interval_ms = 1000;
 
 /// Whether the next step would find an invalid row resolved. It tries the step in memory, so
 /// that a change that waits adds nothing to the chain.
-static result<bool> has_resolved_misfits(const node::context& context,
-                                         const contracts::contract_set& rules,
-                                         const value_map& progress) {
+static result<bool> has_resolved_invalid_rows(const node::context& context,
+                                              const contracts::contract_set& rules,
+                                              const value_map& progress) {
   bool has_resolved = false;
-  TALLYMESH_CHECK(context.ledger->look([&](const storage::ledger_view& seen) {
+  TALLYMESH_CHECK(context.ledger->with_view([&](const storage::ledger_view& seen) {
     const contract_executor::view_tables below(
         seen, [](const error& why) { node::end_process(why, "ledger"); });
     contracts::overlay over;
@@ -26,7 +26,7 @@ static result<bool> has_resolved_misfits(const node::context& context,
     contracts::engine code;
     contracts::transaction tx(rules, over, below, {});
     tx.set_code_runner(&code);
-    const auto left = contracts::lifecycle::recheck_misfits(tx, progress);
+    const auto left = contracts::lifecycle::recheck_invalid_rows(tx, progress);
     has_resolved = left && left->has_changed;
   }));
   return has_resolved;
@@ -42,13 +42,13 @@ struct step_requests {
   std::optional<std::int64_t> resume_at_ms;
   bool awaits_block = false; ///< the last block that it has seen had a step
 
-  result<std::vector<owed>> look(const node::context& context, std::size_t limit) {
+  result<std::vector<pending_operation>> run(const node::context& context, std::size_t limit) {
     resume_at_ms.reset();
     awaits_block = false;
-    if (limit == 0) return std::vector<owed>();
-    const auto rules = context.in_force.look();
+    if (limit == 0) return std::vector<pending_operation>();
+    const auto rules = context.in_force.current();
     const auto& progress = *rules->find_table(contracts::progress_table);
-    std::vector<owed> all;
+    std::vector<pending_operation> all;
     TALLYMESH_TRY(const auto head, context.ledger->head());
     TALLYMESH_TRY(const auto changes, context.ledger->tables.rows("mesh.changes", {}, limit));
     for (const auto& each : changes) {
@@ -58,7 +58,7 @@ struct step_requests {
           context.ledger->tables.row(progress.full_name, *contracts::key_of(progress, {id})));
       const auto state = contracts::stored_row(*stored.row);
       if (contracts::text_in(state, "phase") == contracts::lifecycle::waiting_phase) {
-        TALLYMESH_TRY(const bool is_due, has_resolved_misfits(context, *rules, state));
+        TALLYMESH_TRY(const bool is_due, has_resolved_invalid_rows(context, *rules, state));
         resume_at_ms = node::now().monotonic_ms + invalid_row_check_interval_ms;
         if (!is_due) continue;
       }
@@ -77,11 +77,11 @@ struct step_requests {
 
 } // namespace
 
-duty advance_changes() {
+task advance_changes() {
   const auto requests = std::make_shared<step_requests>();
   return {.name = "changes of contracts",
           .tables = {std::string(contracts::progress_table)},
-          .look = std::bind_front(&step_requests::look, requests),
+          .run = std::bind_front(&step_requests::run, requests),
           .resume_at_ms = [requests] { return requests->resume_at_ms; },
           .is_for = [](const contracts::mesh_facts::party& x) { return x.votes(); },
           .has_local_work = true, // so that a former voter stops checking

@@ -3,10 +3,10 @@
 // do not fit, it asks only when one of them is resolved. The maintenance actor's thread.
 #pragma once
 
-#include "actors/maintenance/duty.hpp"
+#include "actors/maintenance/task.hpp"
 
 namespace tallymesh::maintenance {
 
-duty advance_changes();
+task advance_changes();
 
 } // namespace tallymesh::maintenance

@@ -6,8 +6,9 @@ namespace tallymesh::maintenance {
 
 static constexpr std::size_t findings_bytes = 3'900; // the table takes 4000 characters
 
-static owed verdict_of(const std::string& proposal, const findings& found) {
-  owed verdict{.contract = "mesh", .action = "verdict", .arguments = {}, .purpose = proposal};
+static pending_operation verdict_of(const std::string& proposal, const findings& found) {
+  pending_operation verdict{
+      .contract = "mesh", .action = "verdict", .arguments = {}, .purpose = proposal};
   auto& arguments = verdict.arguments;
   put(arguments, "differing", static_cast<std::int64_t>(found.differing));
   if (!found.lines.empty()) put(arguments, "findings", found.text(findings_bytes));
@@ -22,7 +23,7 @@ static owed verdict_of(const std::string& proposal, const findings& found) {
 
 result<findings> candidates::found_in(const waiting& proposal) {
   TALLYMESH_CHECK(begun_.begin(proposal.id));
-  auto found = look_(proposal);
+  auto found = verify_(proposal);
   TALLYMESH_CHECK(begun_.finish(proposal.id));
   return found;
 }
@@ -39,7 +40,8 @@ result<void> candidates::forget_others(const std::vector<waiting>& open) {
   return {};
 }
 
-result<std::vector<owed>> candidates::verdicts_on(const std::vector<waiting>& open) {
+result<std::vector<pending_operation>>
+candidates::verdicts_on(const std::vector<waiting>& open) {
   TALLYMESH_CHECK(forget_others(open));
   std::vector<const waiting*> unverified;
   for (const auto& each : open) {
@@ -57,7 +59,7 @@ result<std::vector<owed>> candidates::verdicts_on(const std::vector<waiting>& op
     TALLYMESH_TRY(auto found, found_in(next));
     found_.emplace(next.id, std::move(found));
   }
-  std::vector<owed> all;
+  std::vector<pending_operation> all;
   for (const auto& each : open)
     if (const auto at = found_.find(each.id); at != found_.end())
       all.push_back(verdict_of(each.id, at->second));

@@ -15,22 +15,22 @@ namespace tallymesh::maintenance {
 class candidates {
 public:
   using waiting = contracts::lifecycle::waiting_proposal;
-  using look_at = std::function<findings(const waiting&)>; ///< verifies one proposal
+  using verify_function = std::function<findings(const waiting&)>; ///< verifies one proposal
 
-  candidates(begun_verifications begun, look_at look)
-      : begun_(std::move(begun)), look_(std::move(look)) {}
+  candidates(begun_verifications begun, verify_function verify)
+      : begun_(std::move(begun)), verify_(std::move(verify)) {}
 
   /// `open`: the proposals that wait for this node's verdict. Verifies one more of them, in
   /// turns between the proposing nodes, and returns the verdicts on all that are verified, in
   /// their order. It is called again when a verdict is on the chain. Errors: storage.
-  result<std::vector<owed>> verdicts_on(const std::vector<waiting>& open);
+  result<std::vector<pending_operation>> verdicts_on(const std::vector<waiting>& open);
 
 private:
   result<findings> found_in(const waiting& proposal);
   result<void> forget_others(const std::vector<waiting>& open);
 
   begun_verifications begun_;
-  look_at look_;
+  verify_function verify_;
   turns turns_;
   std::map<std::string, findings> found_; ///< by proposal
 };

@@ -160,10 +160,10 @@ void try_steps(findings& into, const candidate& proposed,
       const auto step = run_step(tx, *changing.declared.find_table(plan.before->name), {});
       work = std::chrono::steady_clock::now() - began;
       gas_left -= std::min(gas_left, tx.gas_used() - used);
-      if (step && !step->misfits.empty()) {
-        const auto bad = std::ranges::find_if_not(step->misfits, depends_on_other_rows);
-        if (bad != step->misfits.end()) return into.refuse(public_text(*bad, proposed));
-        note_waiting(into, public_text(step->misfits.front(), proposed));
+      if (step && !step->invalid_rows.empty()) {
+        const auto bad = std::ranges::find_if_not(step->invalid_rows, depends_on_other_rows);
+        if (bad != step->invalid_rows.end()) return into.refuse(public_text(*bad, proposed));
+        note_waiting(into, public_text(step->invalid_rows.front(), proposed));
       }
       if (step) checked_rows += step->rows;
       if (step && !step->is_last && step->rows > 0) step_rows = step->rows;
@@ -332,14 +332,14 @@ findings verify(const std::string& source, const std::string& proposer,
   const auto read_rules = [&](const contracts::table_source& below) {
     return sure(contracts::rules_in_force(env.executor.base(), below), env);
   };
-  sure(env.ledger.look([&](const storage::ledger_view& seen) {
+  sure(env.ledger.with_view([&](const storage::ledger_view& seen) {
     now = read_rules(view_tables(seen, env.fail));
   }),
        env);
   // Outside the view of the ledger, because tests can take long.
   run_tests(findings, source, *now, gas_left);
   if (!findings.good) return findings;
-  sure(env.ledger.look([&](const storage::ledger_view& seen) {
+  sure(env.ledger.with_view([&](const storage::ledger_view& seen) {
     const view_tables below(seen, env.fail);
     now = read_rules(below);
     const auto& mesh = now->mesh();

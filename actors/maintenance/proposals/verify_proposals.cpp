@@ -21,7 +21,7 @@ constexpr std::size_t logged_bytes = 3'900;
 result<std::vector<lifecycle::waiting_proposal>> waiting(const node::context& context,
                                                          std::size_t limit) {
   std::vector<lifecycle::waiting_proposal> found;
-  const auto read = context.ledger->look([&](const storage::ledger_view& seen) {
+  const auto read = context.ledger->with_view([&](const storage::ledger_view& seen) {
     const contract_executor::view_tables below(seen, end_by_ledger);
     contracts::overlay over;
     // The contract `mesh` is built in, so the contracts of genesis include it.
@@ -34,7 +34,8 @@ result<std::vector<lifecycle::waiting_proposal>> waiting(const node::context& co
   return found;
 }
 
-findings look_at(const node::context& context, const lifecycle::waiting_proposal& proposal) {
+findings examine_candidate(const node::context& context,
+                           const lifecycle::waiting_proposal& proposal) {
   spdlog::info("contract proposal {}: verifying", proposal.id);
   auto found = verify(proposal.source, proposal.proposer,
                       {context.executor, *context.ledger, *context.batches, end_by_ledger},
@@ -49,18 +50,18 @@ findings look_at(const node::context& context, const lifecycle::waiting_proposal
 
 } // namespace
 
-duty verify_proposals() {
+task verify_proposals() {
   return {
       .name = "contract proposals",
       .tables = {"mesh.proposals", "mesh.verdicts"},
-      .look = [mine = std::make_shared<std::optional<candidates>>()](
-                  const node::context& context,
-                  std::size_t limit) -> result<std::vector<owed>> {
+      .run = [mine = std::make_shared<std::optional<candidates>>()](
+                 const node::context& context,
+                 std::size_t limit) -> result<std::vector<pending_operation>> {
         if (!*mine) {
           TALLYMESH_TRY(auto begun,
                         begun_verifications::open(context.config.data_directory / "verifying"));
           mine->emplace(std::move(begun), [&context](const auto& proposal) {
-            return look_at(context, proposal);
+            return examine_candidate(context, proposal);
           });
         }
         TALLYMESH_TRY(const auto open, waiting(context, std::min(limit, candidates_at_once)));

@@ -2,12 +2,12 @@
 // (contracts/builtin/mesh/lifecycle.hpp).
 #pragma once
 
-#include "actors/maintenance/duty.hpp"
+#include "actors/maintenance/task.hpp"
 
 namespace tallymesh::maintenance {
 
 /// Verifies each proposal once, which takes seconds, and keeps the result until the chain has
 /// it.
-duty verify_proposals();
+task verify_proposals();
 
 } // namespace tallymesh::maintenance

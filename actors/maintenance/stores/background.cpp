@@ -28,10 +28,10 @@ public:
   }
 
   /// One short turn of each kind of work. It then rests as long as it has worked.
-  result<std::vector<owed>> look(const node::context&, std::size_t limit) {
+  result<std::vector<pending_operation>> run(const node::context&, std::size_t limit) {
     const auto began_ms = monotonic_ms();
     resume_at_ms_ = rest_until_ms_;
-    if (began_ms < rest_until_ms_) return std::vector<owed>{};
+    if (began_ms < rest_until_ms_) return std::vector<pending_operation>{};
     TALLYMESH_CHECK(read_stores());
     if (is_erasing_) TALLYMESH_CHECK(erase_for_a_turn());
     TALLYMESH_CHECK(rewrite_for_a_turn());
@@ -242,7 +242,7 @@ private:
 
 } // namespace
 
-duty background_work(node::context& context) {
+task background_work(node::context& context) {
   namespace erasure = contracts::erasure;
   const auto state = std::make_shared<background_driver>(context);
   return {
@@ -252,7 +252,7 @@ duty background_work(node::context& context) {
                  std::string(contracts::parties_table), std::string(contracts::horizon_table),
                  std::string(erasure::copies_table),
                  std::string(erasure::confirmation_counts_table)},
-      .look = std::bind_front(&background_driver::look, state),
+      .run = std::bind_front(&background_driver::run, state),
       .resume_at_ms = std::bind_front(&background_driver::resume_at_ms, state),
       .has_local_work = true,
       .has_work_in =

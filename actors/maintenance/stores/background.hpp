@@ -8,10 +8,10 @@
 // rewrite each get a short turn, and the driver then rests as long as it has worked.
 #pragma once
 
-#include "actors/maintenance/duty.hpp"
+#include "actors/maintenance/task.hpp"
 
 namespace tallymesh::maintenance {
 
-duty background_work(node::context& context);
+task background_work(node::context& context);
 
 } // namespace tallymesh::maintenance

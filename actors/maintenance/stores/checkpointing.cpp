@@ -79,17 +79,17 @@ public:
   explicit checkpointer(node::context& context)
       : context_(context), store_(*context.ledger, *context.batches) {}
 
-  result<std::vector<owed>> look(const node::context&, std::size_t limit) {
+  result<std::vector<pending_operation>> run(const node::context&, std::size_t limit) {
     is_unfinished_ = false;
     due_ms_ = INT64_MAX;
     TALLYMESH_TRY(auto recent, recent_checkpoints::read(context_));
     // A node that catches up would hash checkpoints that are long out of date.
-    if (!context_.registry.look().consensus.catching_up) {
+    if (!context_.registry.current().consensus.catching_up) {
       TALLYMESH_CHECK(work(recent));
       TALLYMESH_TRY(recent, recent_checkpoints::read(context_));
     }
     recent.publish(context_);
-    std::vector<owed> due;
+    std::vector<pending_operation> due;
     if (limit == 0) return due;
     const auto epoch = " epoch " + std::to_string(context_.epoch()->members.epoch);
     for (const auto& [own, certified] : recent.entries) {
@@ -176,12 +176,12 @@ result<void> publish_checkpoints(node::context& context) {
   return {};
 }
 
-duty checkpointing(node::context& context) {
+task checkpointing(node::context& context) {
   const auto state = std::make_shared<checkpointer>(context);
   return {.name = "checkpoints",
           .tables = {std::string(checkpoints::checkpoints_table),
                      std::string(contracts::changes_table)},
-          .look = std::bind_front(&checkpointer::look, state),
+          .run = std::bind_front(&checkpointer::run, state),
           .is_unfinished = std::bind_front(&checkpointer::is_unfinished, state),
           .is_for = [](const contracts::mesh_facts::party& x) { return x.votes(); },
           .has_local_work = true,

@@ -8,11 +8,11 @@
 // `why` says so.
 #pragma once
 
-#include "actors/maintenance/duty.hpp"
+#include "actors/maintenance/task.hpp"
 
 namespace tallymesh::maintenance {
 
-duty checkpointing(node::context& context);
+task checkpointing(node::context& context);
 /// Sets context::served_checkpoints, which peers can ask for before the task has run.
 result<void> publish_checkpoints(node::context& context);
 

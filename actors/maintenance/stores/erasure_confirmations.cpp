@@ -71,7 +71,7 @@ private:
   /// Reads one order of each account, however many it has.
   result<std::vector<account_orders>> accounts_with_orders(const node::context& context,
                                                            block_height through) {
-    const auto rules = context.in_force.look();
+    const auto rules = context.in_force.current();
     const auto& table = *rules->find_table(contracts::erasure::orders_table);
     const auto index_key = [&](const value_list& values) {
       return contracts::encode_key(table, table.indexes[contracts::erasure::by_state], values);
@@ -111,7 +111,7 @@ block_height last_awaited_order(const contracts::mesh_facts& mesh, node_index se
 }
 
 result<awaited_copies> read_awaited_copies(const node::context& context) {
-  const auto rules = context.in_force.look();
+  const auto rules = context.in_force.current();
   const auto& mesh = rules->mesh();
   const node::erasure_reader reader(*context.ledger, rules);
   awaited_copies awaited{.removed_nodes = contracts::erasure::removed_nodes(mesh)};
@@ -142,7 +142,7 @@ public:
     std::optional<std::vector<lane_tip>> cut;
     for (auto& subject : contract_executor::subjects_of_row(order.table, order.key)) {
       TALLYMESH_TRY(const auto found,
-                    ledger_.erasures.mentions_after({std::move(subject)}, SIZE_MAX));
+                    ledger_.erasures.index_entries_after({std::move(subject)}, SIZE_MAX));
       if (!found.empty() && !cut) {
         TALLYMESH_TRY(cut, ledger_.catalogue.cut_after(order.height));
       }
@@ -186,19 +186,19 @@ public:
   /// this node has confirmed it.
   confirmer(const node::context& context, block_height cleared_through,
             std::set<bytes>& postponed, const awaited_copies& awaited)
-      : context_(context), ledger_(*context.ledger), rules_(context.in_force.look()),
+      : context_(context), ledger_(*context.ledger), rules_(context.in_force.current()),
         self_(context.config.node),
         orders_(*rules_->find_table(contracts::erasure::orders_table)),
         reader_(ledger_, rules_), deferred_(ledger_, cleared_through), postponed_(postponed),
         awaited_(awaited) {}
 
   /// For the orders that this node has not confirmed, or not since a node was removed.
-  result<std::vector<owed>> unattested(const std::vector<bytes>& page) {
+  result<std::vector<pending_operation>> unattested(const std::vector<bytes>& page) {
     // A batch whose block this node lacks is in no index, so no round has searched it. While
     // there is one, all orders wait.
     TALLYMESH_TRY(const bool has_unsearched, // S41.4
                   page.empty() ? false : context_.batches->has_batch_without_block());
-    std::vector<owed> found;
+    std::vector<pending_operation> found;
     for (const auto& key : page) {
       TALLYMESH_TRY(const auto held, ledger_.tables.row(orders_.full_name, key));
       TALLYMESH_INVARIANT(held.row.has_value()); // orders are never taken away
@@ -268,7 +268,8 @@ private:
     return other.height == ordered.request.height && other.position == ordered.request.position;
   }
 
-  result<owed> attestation_of(const order& ordered, const std::string& places) const {
+  result<pending_operation> attestation_of(const order& ordered,
+                                           const std::string& places) const {
     const auto number = contracts::number_in(ordered.row, "number");
     TALLYMESH_TRY(const auto has_previous, has_sibling(ordered, number - 1));
     TALLYMESH_TRY(const auto has_next, has_sibling(ordered, number + 1));
@@ -276,14 +277,15 @@ private:
     const auto signed_by =
         attest(place.bind(signer_for(context_, ordered.row)), ordered.request).signed_by;
     const auto key = identity(ordered);
-    return owed{"erasure", "attest",
-                contracts::make_row({{"id", key[0]},
-                                     {"node", key[1]},
-                                     {"number", key[2]},
-                                     {"places", places.empty() ? value() : value(places)},
-                                     {"removed_nodes", awaited_.removed_nodes},
-                                     {"signature", contracts::raw_value(signed_by)}}),
-                to_hex(encoded(orders_, key)) + " " + std::to_string(awaited_.removed_nodes)};
+    return pending_operation{
+        "erasure", "attest",
+        contracts::make_row({{"id", key[0]},
+                             {"node", key[1]},
+                             {"number", key[2]},
+                             {"places", places.empty() ? value() : value(places)},
+                             {"removed_nodes", awaited_.removed_nodes},
+                             {"signature", contracts::raw_value(signed_by)}}),
+        to_hex(encoded(orders_, key)) + " " + std::to_string(awaited_.removed_nodes)};
   }
 
   const node::context& context_;
@@ -329,12 +331,12 @@ result<void> erasure_confirmations::turn_page(const node::context& context,
   return {};
 }
 
-result<std::vector<owed>> erasure_confirmations::due(const node::context& context,
-                                                     block_height cleared_through,
-                                                     std::size_t limit) {
+result<std::vector<pending_operation>> erasure_confirmations::due(const node::context& context,
+                                                                  block_height cleared_through,
+                                                                  std::size_t limit) {
   TALLYMESH_TRY(awaited_, read_awaited_copies(context));
   if (!awaited_before_) awaited_before_ = awaited_;
-  if (limit == 0) return std::vector<owed>{};
+  if (limit == 0) return std::vector<pending_operation>{};
   confirmer orders(context, cleared_through, postponed_, *awaited_);
   TALLYMESH_TRY(auto found,
                 orders.unattested(std::vector<bytes>(postponed_.begin(), postponed_.end())));

@@ -14,7 +14,7 @@
 // operation goes into `postponed_`, which is checked each time.
 #pragma once
 
-#include "actors/maintenance/duty.hpp"
+#include "actors/maintenance/task.hpp"
 #include "contracts/builtin/copies.hpp"
 
 #include <set>
@@ -41,9 +41,9 @@ public:
   erasure_confirmations();
   ~erasure_confirmations();
 
-  /// As duty::look, for the orders up to `cleared_through`.
-  result<std::vector<owed>> due(const node::context& context, block_height cleared_through,
-                                std::size_t limit);
+  /// As task::run, for the orders up to `cleared_through`.
+  result<std::vector<pending_operation>> due(const node::context& context,
+                                             block_height cleared_through, std::size_t limit);
   /// True until all open orders were checked since the last rewrite, and since the last change
   /// of `awaited_copies` that `due` has seen.
   bool is_searching(block_height cleared_through) const;

@@ -17,13 +17,13 @@ namespace chain = contracts::erasure;
 constexpr std::size_t step_bytes = 256 * 1024; ///< of a store, in one transaction
 /// A round takes whole blocks until it has so many orders, or its blocks so many operations.
 constexpr std::size_t max_round_orders = 10'000, max_round_operations = 250'000;
-constexpr std::size_t step_mentions = 1000;
+constexpr std::size_t step_index_entries = 1000;
 
 using own_id = std::pair<account_id, operation_id>;
 
 /// Tells which operations were executed before an erasure: those of earlier blocks, and those
 /// with an earlier position in the same block.
-struct moment {
+struct execution_order {
   std::vector<lane_tip> cut_before;
   std::map<own_id, std::uint32_t> positions;
 
@@ -49,9 +49,9 @@ public:
 
   /// All orders of one block. Blocks must come in ascending order.
   result<void> add_orders(const std::vector<erasure>& all) {
-    TALLYMESH_TRY(auto moment, moment_of(all.front().height));
-    known_operations_ += moment.positions.size();
-    moments_.emplace(all.front().height, std::move(moment));
+    TALLYMESH_TRY(auto order_in_block, execution_order_of(all.front().height));
+    known_operations_ += order_in_block.positions.size();
+    execution_orders_.emplace(all.front().height, std::move(order_in_block));
     for (const auto& each : all) {
       auto history = contract_executor::history_of(each);
       // If a row is erased several times in one round, its history should be walked only once.
@@ -92,8 +92,8 @@ public:
   /// arguments that caused them. Notes for each row that the operation names whether its entry
   /// is still needed: for an operation that keeps its arguments, or to repeat this round after
   /// a crash.
-  void note_mentions(const batch& batch, const operation& operation, bool stays,
-                     std::map<storage::mention, bool>& is_needed) const {
+  void note_index_entries(const batch& batch, const operation& operation, bool stays,
+                          std::map<storage::erasure_index_entry, bool>& is_needed) const {
     for (const auto& row : contract_executor::rows_named_by(operation, *rules_))
       if (row.key)
         is_needed[{contract_executor::hashed_row_subject(row.table, *row.key), batch.lane,
@@ -101,16 +101,16 @@ public:
   }
 
 private:
-  result<moment> moment_of(block_height height) const {
-    moment moment;
+  result<execution_order> execution_order_of(block_height height) const {
+    execution_order order_in_block;
     // Of the batches that the node lacks, only deferred ones can be there.
-    TALLYMESH_TRY(moment.cut_before, ledger_.catalogue.cut_after(height - 1));
+    TALLYMESH_TRY(order_in_block.cut_before, ledger_.catalogue.cut_after(height - 1));
     TALLYMESH_TRY(const bool is_lacking, ledger_.catalogue.lacks(height));
-    if (is_lacking) return moment;
+    if (is_lacking) return order_in_block;
     TALLYMESH_TRY(const auto done, ledger_.blocks.execution_of(height));
     for (const auto& each : done.receipts)
-      moment.positions.emplace(own_id{each.author, each.id}, each.position);
-    return moment;
+      order_in_block.positions.emplace(own_id{each.author, each.id}, each.position);
+    return order_in_block;
   }
 
   /// Whether the operation names an erased row and came before the erasure. A later operation
@@ -120,7 +120,8 @@ private:
         contract_executor::rows_named_by(operation, *rules_), [&](const auto& row) {
           const auto at = row.key ? orders_.find({row.table, *row.key}) : orders_.end();
           return at != orders_.end()
-                 && moments_.at(at->second.height).is_before(at->second, batch, operation)
+                 && execution_orders_.at(at->second.height)
+                        .is_before(at->second, batch, operation)
                  && !runs_after(at->second, batch, operation);
         });
   }
@@ -145,7 +146,8 @@ private:
     if (node::value_or_end(ledger_.blocks.time_of(height), "ledger") > operation.valid_until_ms)
       return false;
     if (height > order.height) return true;
-    const auto& positions = moments_.at(height).positions; // empty if the node lacks the block
+    const auto& positions =
+        execution_orders_.at(height).positions; // empty if the node lacks the block
     const auto at = positions.find({author, operation.id});
     return at != positions.end() && at->second > order.position;
   }
@@ -158,14 +160,14 @@ private:
   /// By table, key and a change that is equal only if the later order covers the earlier one.
   std::map<std::tuple<std::string, bytes, std::optional<change_place>>, storage::history_cursor>
       histories_;
-  std::map<block_height, moment> moments_;
-  std::size_t known_operations_ = 0; ///< in `moments_`
+  std::map<block_height, execution_order> execution_orders_;
+  std::size_t known_operations_ = 0; ///< in `execution_orders_`
 };
 
 /// The orders of the first block after `height` that has any.
 result<std::vector<erasure>> next_orders(const node::context& context, block_height height,
                                          std::size_t limit = SIZE_MAX) {
-  const auto rules = context.in_force.look();
+  const auto rules = context.in_force.current();
   const auto& table = *rules->find_table(chain::orders_table);
   const value next(static_cast<std::int64_t>(height + 1));
   const auto first =
@@ -195,7 +197,7 @@ public:
                 block_height erased_through, storage::ledger_head head,
                 const std::vector<node_usage>& usage)
       : context_(context), syncs_(syncs), head_(std::move(head)), through_(erased_through),
-        affected_(context.in_force.look(), *context.ledger, usage) {}
+        affected_(context.in_force.current(), *context.ledger, usage) {}
 
   result<bool> advance() {
     TALLYMESH_CHECK((this->*step_)());
@@ -258,7 +260,7 @@ private:
     if (!histories_.empty()) return {};
     // The ledger must be on disk first: after a power loss it would need the arguments again.
     TALLYMESH_CHECK(context_.ledger->sync());
-    step_ = &erasure_round::find_mentions;
+    step_ = &erasure_round::find_index_entries;
     return {};
   }
 
@@ -267,45 +269,47 @@ private:
     if (place.second <= seq_of(head_.full_cut, place.first)) places_.insert(place);
   }
 
-  result<void> find_mentions() {
-    TALLYMESH_TRY(const auto found,
-                  context_.ledger->erasures.mentions_after(searches_.back(), step_mentions));
+  result<void> find_index_entries() {
+    TALLYMESH_TRY(const auto found, context_.ledger->erasures.index_entries_after(
+                                        searches_.back(), step_index_entries));
     for (const auto& each : found)
       add_place({each.lane, each.seq});
     searches_.pop_back();
-    if (found.size() == step_mentions) searches_.push_back(found.back());
+    if (found.size() == step_index_entries) searches_.push_back(found.back());
     if (searches_.empty()) step_ = &erasure_round::find_forks;
     return {};
   }
 
   /// A batch that no block has ordered is in no index, and can contain anything.
   result<void> find_forks() {
-    TALLYMESH_TRY(const auto found, context_.batches->forks_after(last_fork_, step_mentions));
+    TALLYMESH_TRY(const auto found,
+                  context_.batches->forks_after(last_fork_, step_index_entries));
     for (const auto& each : found)
       add_place(last_fork_ = each);
-    if (found.size() < step_mentions) step_ = &erasure_round::erase_arguments;
+    if (found.size() < step_index_entries) step_ = &erasure_round::erase_arguments;
     return {};
   }
 
   result<void> erase_arguments() {
-    std::map<storage::mention, bool> is_needed;
+    std::map<storage::erasure_index_entry, bool> is_needed;
     const auto is_affected = [&](const batch& batch, const operation& operation) {
       const bool goes = affected_.contains(batch, operation);
-      affected_.note_mentions(batch, operation, !goes, is_needed);
+      affected_.note_index_entries(batch, operation, !goes, is_needed);
       return goes;
     };
     // The key of another row can be an erased value. Only the arguments lead to the index entry
     // with that key, so the entry is removed in the same step.
-    const auto remove_mentions = [&] {
-      std::vector<storage::mention> unwanted;
-      for (const auto& [mention, needed] : is_needed)
-        if (!needed) unwanted.push_back(mention);
-      return context_.ledger->erasures.remove_mentions(unwanted);
+    const auto remove_index_entries = [&] {
+      std::vector<storage::erasure_index_entry> unwanted;
+      for (const auto& [indexed, needed] : is_needed)
+        if (!needed) unwanted.push_back(indexed);
+      return context_.ledger->erasures.remove_index_entries(unwanted);
     };
-    const std::vector next(places_.begin(),
-                           std::next(places_.begin(), std::min(places_.size(), step_mentions)));
+    const std::vector next(
+        places_.begin(),
+        std::next(places_.begin(), std::min(places_.size(), step_index_entries)));
     TALLYMESH_TRY(const auto done, context_.batches->erase(next, is_affected, step_bytes, false,
-                                                           remove_mentions));
+                                                           remove_index_entries));
     places_.erase(places_.begin(), std::next(places_.begin(), done));
     if (!places_.empty()) return {};
     TALLYMESH_CHECK(context_.ledger->erasures.set_erased_through(through_, rows_));
@@ -327,7 +331,7 @@ private:
   std::vector<storage::history_cursor> rows_;
   // What is left to do.
   std::vector<storage::history_cursor> histories_;
-  std::vector<storage::mention> searches_; ///< each continues after this one
+  std::vector<storage::erasure_index_entry> searches_; ///< each continues after this one
   storage::batch_place last_fork_;
   std::set<storage::batch_place> places_;
   result<void> (erasure_round::*step_)() = &erasure_round::collect_orders;
@@ -353,7 +357,7 @@ result<bool> has_orders_after(const node::context& context, block_height height)
 result<block_height> next_refusals(const storage::ledger& ledger, bytes subject,
                                    block_height height) {
   TALLYMESH_TRY(const auto found,
-                ledger.erasures.mentions_after({std::move(subject), 0, height}, 1));
+                ledger.erasures.index_entries_after({std::move(subject), 0, height}, 1));
   return found.empty() ? no_height : found.front().seq;
 }
 

@@ -7,7 +7,7 @@
 // - `collect_orders` takes the orders and erased refusals of the next blocks.
 // - `erase_histories` erases the old versions of the rows, and learns which operations wrote
 //   them.
-// - `find_mentions` finds the batches with other such operations, by the erasure index.
+// - `find_index_entries` finds the batches with other such operations, by the erasure index.
 // - `find_forks` adds the batches at forks of lanes, which no index has.
 // - `erase_arguments` checks each operation in these batches, and then raises `erased_through`.
 //

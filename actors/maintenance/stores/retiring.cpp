@@ -11,12 +11,12 @@ namespace {
 
 class retirer {
 public:
-  result<std::vector<owed>> look(const node::context& context, std::size_t limit) {
+  result<std::vector<pending_operation>> run(const node::context& context, std::size_t limit) {
     next_day_ms_.reset();
     resume_at_ms_.reset();
-    std::vector<owed> due;
+    std::vector<pending_operation> due;
     if (limit == 0) return due;
-    const auto rules = context.in_force.look();
+    const auto rules = context.in_force.current();
     const auto now = node::now();
     TALLYMESH_TRY(const bool has_old_deliveries, may_have_old_deliveries(context));
     const auto& floors = *rules->find_table(contracts::floors_table);
@@ -64,12 +64,12 @@ private:
 
 } // namespace
 
-duty retiring() {
+task retiring() {
   const auto state = std::make_shared<retirer>();
   return {.name = "retention",
           .tables = {std::string(contracts::floors_table),
                      std::string(contracts::horizon_table), "mesh.contracts", "mesh.changes"},
-          .look = std::bind_front(&retirer::look, state),
+          .run = std::bind_front(&retirer::run, state),
           .resume_at_ms = std::bind_front(&retirer::resume_at_ms, state),
           .is_for = [](const contracts::mesh_facts::party& x) { return x.votes(); },
           .has_local_work = true, // so that a former voter stops waking up

@@ -1,10 +1,10 @@
 // The task that asks for the steps in which old rows and finished deliveries retire (S42.3).
 #pragma once
 
-#include "actors/maintenance/duty.hpp"
+#include "actors/maintenance/task.hpp"
 
 namespace tallymesh::maintenance {
 
-duty retiring();
+task retiring();
 
 } // namespace tallymesh::maintenance

@@ -71,7 +71,7 @@ public:
 
 private:
   static bool allows(const auto& state, node_index peer, const wire_message& content) {
-    const auto rules = state.context->in_force.look();
+    const auto rules = state.context->in_force.current();
     const auto& nodes = rules->mesh().parties;
     return peer >= nodes.size() || may_receive(nodes[peer], content, *state.epoch);
   }

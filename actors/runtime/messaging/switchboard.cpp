@@ -57,9 +57,9 @@ using self_ptr = switchboard*;
 /// Logs only when the clock becomes wrong or right.
 void compare_clocks(self_ptr self, node_index peer, std::int64_t ahead_ms) {
   auto& registry = self->state.context->registry;
-  const bool was_wrong = !registry.look().clock.empty();
+  const bool was_wrong = !registry.current().clock.empty();
   registry.clock(peer, ahead_ms);
-  const auto problem = registry.look().clock;
+  const auto problem = registry.current().clock;
   if (!problem.empty() && !was_wrong)
     spdlog::error(
         "{}: operations expire, and its blocks get no votes; synchronise the clock, for "

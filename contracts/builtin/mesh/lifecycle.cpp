@@ -2,8 +2,8 @@
 
 #include "contracts/builtin/mesh/accounts.hpp"
 #include "contracts/builtin/mesh/checkpoints.hpp"
+#include "contracts/builtin/mesh/invalid_rows.hpp"
 #include "contracts/builtin/mesh/membership.hpp"
-#include "contracts/builtin/mesh/misfits.hpp"
 #include "contracts/builtin/mesh/parties.hpp"
 #include "contracts/builtin/mesh/retention.hpp"
 #include "contracts/builtin/row_id.hpp"
@@ -92,7 +92,7 @@ result<void, refusal> close(transaction& tx, const value_map& proposal, decision
     return text.empty() ? value() : value(clipped(std::move(text), max_bytes));
   };
   if (auto& about = decision.about; about.row_key) {
-    TALLYMESH_CHECK(record_misfits(tx, text_in(proposal, "id"), {about}));
+    TALLYMESH_CHECK(record_invalid_rows(tx, text_in(proposal, "id"), {about}));
     if (!may_read(*tx.rules().find_table(about.table), the_public)) about.row.clear();
   }
   TALLYMESH_CHECK(
@@ -504,19 +504,19 @@ public:
   }
 
   result<void, refusal> step(const value_map& progress) {
-    if (text_in(progress, "phase") == waiting_phase) return check_misfits(progress);
+    if (text_in(progress, "phase") == waiting_phase) return check_invalid_rows(progress);
     const auto& table = text_in(progress, "table");
     const auto visit_rows = [&] {
       return run_step(tx_, *tx_.rules().find_table(table), cursor_in(progress));
     };
     TALLYMESH_TRY(const auto done, as_migration(tx_, proposal_, visit_rows));
-    TALLYMESH_TRY(const auto added, record_misfits(tx_, id_, done.misfits));
-    const auto misfits = number_in(progress, "misfits") + added;
+    TALLYMESH_TRY(const auto added, record_invalid_rows(tx_, id_, done.invalid_rows));
+    const auto invalid_rows = number_in(progress, "misfits") + added;
     const auto rows = number_in(progress, "rows") + static_cast<std::int64_t>(done.rows);
     TALLYMESH_CHECK(save_step(number_in(progress, "step") + 1,
-                              make_row({{"misfits", misfits}, {"rows", rows}}),
+                              make_row({{"misfits", invalid_rows}, {"rows", rows}}),
                               done.cursor ? value(*done.cursor) : value()));
-    return done.is_last ? continue_after(table, misfits > 0) : result<void, refusal>();
+    return done.is_last ? continue_after(table, invalid_rows > 0) : result<void, refusal>();
   }
 
   /// Refuses the proposal during building or waiting. The old version stays, and further steps
@@ -562,11 +562,11 @@ private:
 
   /// Goes on to the next table after `table` (empty: to the first). After the last one, the
   /// phase ends.
-  result<void, refusal> continue_after(std::string_view table, bool has_misfits) {
+  result<void, refusal> continue_after(std::string_view table, bool has_invalid_rows) {
     if (const auto* next = next_table_to_visit(entry().declared, table))
       return save({{"cursor", value()}, {"table", next->full_name}});
     if (change().phase != change_phase::building) return end();
-    if (!has_misfits) return switch_versions();
+    if (!has_invalid_rows) return switch_versions();
     TALLYMESH_CHECK(
         tx_.put(changes_table, make_row({{"contract", contract_}, {"waits", true}})));
     return save(make_row({{"phase", std::string(waiting_phase)}}));
@@ -574,9 +574,9 @@ private:
 
   /// A step of the phase `waiting`. `table` and `cursor` stay where building has ended, because
   /// `abandon` needs to know which rows have new index entries.
-  result<void, refusal> check_misfits(const value_map& progress) {
-    TALLYMESH_TRY(auto left,
-                  as_migration(tx_, proposal_, [&] { return recheck_misfits(tx_, progress); }));
+  result<void, refusal> check_invalid_rows(const value_map& progress) {
+    TALLYMESH_TRY(auto left, as_migration(tx_, proposal_,
+                                          [&] { return recheck_invalid_rows(tx_, progress); }));
     TALLYMESH_CHECK(
         save_step(number_in(progress, "step") + 1,
                   make_row({{"first_misfit", std::move(left.first)}, {"misfits", left.count}}),
@@ -653,7 +653,7 @@ result<void, refusal> install(transaction& tx, const value_map& proposal) {
   const auto activate_source = [&] {
     return activate(tx, text_in(*kept, "source"), proposer_of(tx, proposal),
                     proposed_version{name, number_in(proposal, "version")},
-                    on_misfit::begin_steps);
+                    on_invalid_row::begin_steps);
   };
   TALLYMESH_TRY(auto why, as_migration(tx, proposal, activate_source));
   if (why) {
@@ -756,9 +756,9 @@ result<void, refusal> verdict(transaction& tx, const value_map& arguments) {
 /// Called after each vote. Notes the party whose invalid rows the steps shall delete. That
 /// takes as many votes as the version itself. Only a change that waits accepts such votes, so
 /// that the voters have seen the rows.
-result<void, refusal> decide_on_misfits(transaction& tx, const std::string& proposal,
-                                        const approval_rules& rules,
-                                        const std::string& asked_for) {
+result<void, refusal> decide_on_invalid_rows(transaction& tx, const std::string& proposal,
+                                             const approval_rules& rules,
+                                             const std::string& asked_for) {
   TALLYMESH_TRY(const auto progress, row_of(tx, progress_table, proposal));
   if (!progress || text_in(*progress, "phase") != waiting_phase)
     return asked_for.empty() ? result<void, refusal>() : refused("not_waiting");
@@ -788,8 +788,8 @@ result<void, refusal> vote(transaction& tx, bool approve, const value_map& argum
   put(row, "reason", or_null(arguments, "reason"));
   put(row, "delete_misfits", or_null(arguments, "delete_misfits"));
   TALLYMESH_CHECK(tx.put("mesh.approvals", row));
-  TALLYMESH_CHECK(decide_on_misfits(tx, text_in(proposal, "id"), rules,
-                                    text_in(arguments, "delete_misfits")));
+  TALLYMESH_CHECK(decide_on_invalid_rows(tx, text_in(proposal, "id"), rules,
+                                         text_in(arguments, "delete_misfits")));
   return decide(tx, std::move(proposal));
 }
 
@@ -910,8 +910,9 @@ static result<void, refusal> add_waiting(transaction& tx, const std::string& sta
                                          std::vector<value_map>& into) {
   // All open proposals are read, the oldest first; of the refused ones, only the latest.
   const bool open = state != "refused";
-  const auto looked_at = open ? max_open_of_node * tx.rules().mesh().parties.size() : 64;
-  TALLYMESH_TRY(auto found, tx.find("mesh.proposals", 0, value_list{state}, looked_at, !open));
+  const auto max_examined = open ? max_open_of_node * tx.rules().mesh().parties.size() : 64;
+  TALLYMESH_TRY(auto found,
+                tx.find("mesh.proposals", 0, value_list{state}, max_examined, !open));
   for (auto& each : found) {
     if (find(each, "digest") == nullptr || now_ms > number_in(each, "until_ms")) continue;
     if (text_in(each, "outcome") == "outdated") continue;

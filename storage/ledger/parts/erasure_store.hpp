@@ -46,12 +46,12 @@ struct history_cursor {
 /// An index entry: this batch has an operation that concerns `subject`. Erasures find most
 /// arguments through the changes of a row, but no change leads to a refused or deferred
 /// operation.
-struct mention {
+struct erasure_index_entry {
   bytes subject; ///< at most 300 bytes
   node_index lane = 0;
   std::uint64_t seq = 0;
 
-  bool operator<(const mention& other) const {
+  bool operator<(const erasure_index_entry& other) const {
     if (lane != other.lane || seq != other.seq)
       return std::pair(lane, seq) < std::pair(other.lane, other.seq);
     return order_of(subject, other.subject) < 0;
@@ -96,9 +96,10 @@ public:
   /// The number of rows that were ordered after `erased_through`.
   result<std::uint64_t> rows_to_erase() const;
   /// Up to `limit` index entries for the subject of `after`, in later lanes or batches.
-  result<std::vector<mention>> mentions_after(const mention& after, std::size_t limit) const;
+  result<std::vector<erasure_index_entry>> index_entries_after(const erasure_index_entry& after,
+                                                               std::size_t limit) const;
   /// Those that do not exist are skipped.
-  result<void> remove_mentions(std::span<const mention> unwanted);
+  result<void> remove_index_entries(std::span<const erasure_index_entry> unwanted);
   /// True if the content of some rows was erased before this node received their blocks. It
   /// cannot execute anything until it has the blocks that ordered to erase them.
   result<bool> hides_rows() const;

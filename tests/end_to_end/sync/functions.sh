@@ -106,7 +106,7 @@ init_with_trigger() { if is mariadb; then init 0 --allow-trigger "$@"; else init
 # on CODE COMMAND OPTION...
 on() { expect "$1" timeout "$deadline_s" "$tally" sync "$2" "${file:-sync.toml}" "${@:3}"; }
 once() { on "${1:-0}" run --once -o json; }
-# once_any: for cases in which a run may end level or wait for a person. Sets exit_code to 0 or 1.
+# once_any: for cases in which a run may end in sync or wait for a person. Sets exit_code to 0 or 1.
 # A run that fails has no status, and shows nothing about what it leaves unchanged.
 once_any() {
   exit_code=0

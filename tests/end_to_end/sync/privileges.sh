@@ -314,7 +314,7 @@ a_temporary_outbox_does_not_switch_the_capture_off() {
     definition+=", \`$missing\` text"
   done
   echo "with the columns $definition: $(< error)"
-  is_level_or_says_so
+  is_in_sync_or_says_so
 }
 
 scenario a_connection_pooler_is_refused postgresql

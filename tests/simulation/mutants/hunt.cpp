@@ -92,17 +92,17 @@ std::optional<found> search(std::vector<hunt> here, std::uint64_t seeds) {
 
 void report(const rule_set& rules, bool check_order, std::uint64_t seeds,
             const search_space& where) {
-  std::size_t looked_at = 0;
+  std::size_t examined = 0;
   for (const auto each : where.strategies) {
     const auto here = places(rules, check_order, where.scripts, each);
     if (const auto x = search(here, seeds)) {
       std::cout << line_of({x->first, x->second.check}) << std::endl;
       return;
     }
-    looked_at += here.size();
+    examined += here.size();
     if (!where.scripts.empty()) break; // scripts select the attacks
   }
-  std::cout << "! " << to_string(rules) << " open (not in " << looked_at << " x " << seeds
+  std::cout << "! " << to_string(rules) << " open (not in " << examined << " x " << seeds
             << " seeds" << (check_order ? "" : " with the order unchecked") << ")" << std::endl;
 }
 

@@ -682,8 +682,8 @@ bool world::differs(const database& db, row_id row) const {
   });
 }
 
-/// "Level" is true: after the faults and the decisions, each difference is reported.
-void world::check_level(database& db) {
+/// "In sync" is true: after the faults and the decisions, each difference is reported.
+void world::check_in_sync(database& db) {
   for (const auto& [number, row] : db.data.outbox)
     require(row.status >= entry_status::done, "progress", db,
             std::max(row.write.from, row.write.to), "has an entry without an outcome");
@@ -698,14 +698,14 @@ void world::check_level(database& db) {
         && (db.was_restored || std::ranges::any_of(chain_.history[row], is_of_others)))
       continue;
     if (!differs(db, row)) {
-      if (db.data.rows.contains(row)) ++reached_["row ends level"];
+      if (db.data.rows.contains(row)) ++reached_["row ends in sync"];
       continue;
     }
     note(db.name, "row ends different", row, lookup(db.data.rows, row),
          "chain:", lookup(chain_.rows, row));
     require(db.data.is_unverified[table_of(row)] || db.has_in_inbox(row)
                 || db.data.facts[row].is_excused,
-            "level", db, row, "differs from the chain, and nothing reports it");
+            "in_sync", db, row, "differs from the chain, and nothing reports it");
   }
 }
 

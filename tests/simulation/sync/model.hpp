@@ -346,7 +346,7 @@ private:
   void check_whole(database& db, const records& before);
   void check_brake(database& db, const version& deleted);
   void check_batch(database& db, const records& before);
-  void check_level(database& db);
+  void check_in_sync(database& db);
   void check_totals(database& db);
   bool differs(const database& db, row_id row) const;
   void require(bool holds, const char* check, const database& db, row_id row, const char* text);

@@ -33,7 +33,7 @@ void world::run() {
     step_once();
   settle();
   for (auto& db : databases_)
-    if (!db.is_copy && !db.log) check_level(db);
+    if (!db.is_copy && !db.log) check_in_sync(db);
   for (auto& db : databases_)
     if (!db.is_copy) check_totals(db);
   for (auto& db : databases_)

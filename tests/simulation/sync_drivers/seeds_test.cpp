@@ -400,8 +400,8 @@ private:
     const bool is_reported =
         !held.empty()
         || !actor.query("select 1 from tally_tables where suspicion is not null").empty();
-    const bool is_level = actor.count_differences() == 0;
-    BOOST_TEST_REQUIRE((is_level || is_reported),
+    const bool is_in_sync = actor.count_differences() == 0;
+    BOOST_TEST_REQUIRE((is_in_sync || is_reported),
                        actor.name << " differs from the chain, and nothing reports it");
     BOOST_TEST_REQUIRE(
         actor.query("select 1 from tally_inbox where status in ('waiting', 'incomplete')")
@@ -411,9 +411,9 @@ private:
     if (!actor.query("select 1 from tally_outbox where is_reversal = 1").empty())
       note("takes back");
     if (has_one_writer() || story_ == story::discards)
-      BOOST_TEST_REQUIRE((is_level && held.empty()),
-                         actor.name << " is not level: " << join(held, std::identity()));
-    note(is_level ? "ends level" : "ends with a report", actor.name);
+      BOOST_TEST_REQUIRE((is_in_sync && held.empty()),
+                         actor.name << " is not in sync: " << join(held, std::identity()));
+    note(is_in_sync ? "ends in sync" : "ends with a report", actor.name);
   }
 
   std::mt19937_64 random_;

@@ -114,7 +114,8 @@ struct subject {
     tell(started{});
     constexpr view_number far = 1'000'000; // so that no peer needs anything
     for (node_index i = 0; i < 4; ++i)
-      if (i != self) tell(peer_up{i}).hear(i, status{far, it->look().finalized_view, 0, false});
+      if (i != self)
+        tell(peer_up{i}).hear(i, status{far, it->take_snapshot().finalized_view, 0, false});
   }
   template <class What>
   subject& tell(What event) {
@@ -359,11 +360,11 @@ BOOST_AUTO_TEST_CASE(s7_a_missing_block_is_requested_from_one_peer_after_another
   BOOST_TEST(asked.size() == 3u);
   auto forged = *block;
   forged.signed_by.raw[0] ^= 1;
-  const auto before = node.it->look().blocks_held;
+  const auto before = node.it->take_snapshot().blocks_held;
   node.hear(node.other(), fetched_block{std::make_shared<const sealed_block>(forged)});
-  BOOST_TEST(node.it->look().blocks_held == before); // not signed by its leader
+  BOOST_TEST(node.it->take_snapshot().blocks_held == before); // not signed by its leader
   node.hear(node.other(), fetched_block{block});
-  BOOST_TEST(node.it->look().blocks_held == before + 1);
+  BOOST_TEST(node.it->take_snapshot().blocks_held == before + 1);
 }
 
 BOOST_AUTO_TEST_CASE(s7_3_s8_a_node_that_nullified_a_view_does_not_notarize_in_it) {
@@ -408,7 +409,7 @@ BOOST_AUTO_TEST_CASE(s8_s9_a_notarized_view_is_finalized_and_then_never_nullifie
   std::erase_if(node.disk,
                 [](const record& x) { return std::holds_alternative<certificate>(x); });
   node.boot();
-  BOOST_TEST(node.it->look().frontier == 1u);
+  BOOST_TEST(node.it->take_snapshot().frontier == 1u);
   node.hear(first_leader, vote_of(first_leader, item_kind::nullify, 1));
   BOOST_TEST(!node.voted(item_kind::nullify));
 }
@@ -423,11 +424,11 @@ BOOST_AUTO_TEST_CASE(s4_s5_only_a_full_quorum_of_distinct_signed_votes_moves_the
   forged.votes[0].second.raw[0] ^= 1;
   for (const auto& bad : {few, twice, forged})
     node.hear(node.other(), bad);
-  BOOST_TEST(node.it->look().frontier == 1u);
+  BOOST_TEST(node.it->take_snapshot().frontier == 1u);
   node.hear(node.other(), certified(item_kind::nullify, 3)); // views are never skipped
-  BOOST_TEST(node.it->look().frontier == 1u);
+  BOOST_TEST(node.it->take_snapshot().frontier == 1u);
   node.hear(node.other(), certified(item_kind::nullify, 1));
-  BOOST_TEST(node.it->look().frontier == 2u);
+  BOOST_TEST(node.it->take_snapshot().frontier == 2u);
 }
 
 BOOST_AUTO_TEST_CASE(a_peer_that_sends_bad_signatures_is_ignored_until_it_reconnects) {
@@ -440,12 +441,12 @@ BOOST_AUTO_TEST_CASE(a_peer_that_sends_bad_signatures_is_ignored_until_it_reconn
       node.hear(faulty, forged);
     }
   node.hear(faulty, certified(item_kind::nullify, 1));
-  BOOST_TEST(node.it->look().frontier == 1u);
+  BOOST_TEST(node.it->take_snapshot().frontier == 1u);
   node.hear(node.other(1), certified(item_kind::nullify, 1)); // other peers are not affected
-  BOOST_TEST(node.it->look().frontier == 2u);
+  BOOST_TEST(node.it->take_snapshot().frontier == 2u);
   node.tell(peer_down{faulty}).tell(peer_up{faulty});
   node.hear(faulty, certified(item_kind::nullify, 2));
-  BOOST_TEST(node.it->look().frontier == 3u);
+  BOOST_TEST(node.it->take_snapshot().frontier == 3u);
 }
 
 BOOST_AUTO_TEST_CASE(
@@ -468,7 +469,7 @@ BOOST_AUTO_TEST_CASE(
   node.tell(executed{1, hash(digest_kind::execution, as_bytes("one"))});
   BOOST_TEST(node.effects<prune>().at(0).through == 1u);
   node.hear(node.other(), vote_of(node.other(), item_kind::notarize, 1, one->id)); // pruned
-  BOOST_TEST(node.it->look().executed_height == 1u);
+  BOOST_TEST(node.it->take_snapshot().executed_height == 1u);
 }
 
 BOOST_AUTO_TEST_CASE(s10_of_quick_blocks_the_first_each_sixteenth_and_the_last_are_attested) {
@@ -511,7 +512,7 @@ BOOST_AUTO_TEST_CASE(s11_without_work_there_are_no_votes_no_proposals_and_nothin
     BOOST_TEST(node.broadcasts<vote>().empty());
     BOOST_TEST(node.broadcasts<proposal>().empty());
   }
-  BOOST_TEST(!node.it->look().pending);
+  BOOST_TEST(!node.it->take_snapshot().pending);
 }
 
 BOOST_AUTO_TEST_CASE(s11_a_busy_leader_waits_briefly_for_the_parent_and_for_the_busy_lanes) {
@@ -548,7 +549,7 @@ BOOST_AUTO_TEST_CASE(s11_deferred_operations_are_work_when_they_can_run) {
   leader.hear(leader.other(), certified(item_kind::finalize, 1, parent->id));
   leader.tell(executed{1, {}, {}, 300});
   leader.after_ms(200);
-  BOOST_TEST(!leader.it->look().pending);
+  BOOST_TEST(!leader.it->take_snapshot().pending);
   leader.after_ms(100);
   const auto proposed = leader.broadcasts<proposal>();
   BOOST_TEST_REQUIRE(proposed.size() == 1u);
@@ -563,7 +564,7 @@ BOOST_AUTO_TEST_CASE(s11_a_notarized_block_is_work_only_if_it_orders_something) 
         node.genesis, 1, orders ? std::vector{tip_of(0, 1)} : std::vector<lane_tip>{});
     node.propose(block);
     node.hear(node.other(), certified(item_kind::notarize, 1, block->id));
-    BOOST_TEST(node.it->look().pending == orders);
+    BOOST_TEST(node.it->take_snapshot().pending == orders);
   }
 }
 
@@ -629,17 +630,17 @@ BOOST_AUTO_TEST_CASE(s12_a_view_counts_once_despite_repeated_certificates_and_re
     for (const auto& each :
          {certified(item_kind::nullify, 1), certified(item_kind::notarize, 1, block->id)})
       node.hear(node.other(again), each);
-    BOOST_TEST(node.it->look().views_given_up == 1u);
+    BOOST_TEST(node.it->take_snapshot().views_given_up == 1u);
     node.boot();
-    BOOST_TEST(node.it->look().views_given_up == 1u);
+    BOOST_TEST(node.it->take_snapshot().views_given_up == 1u);
   }
   // This node finalizes view 2 in time, so the view does not count.
   const auto next = block_after(block, 2, {tip_of(0, 2)});
   node.propose(next);
   node.hear(node.other(), certified(item_kind::notarize, 2, next->id));
-  BOOST_TEST(node.it->look().views_given_up == 1u);
+  BOOST_TEST(node.it->take_snapshot().views_given_up == 1u);
   node.hear(node.other(), certified(item_kind::finalize, 2, next->id));
-  BOOST_TEST(node.it->look().views_given_up == 0u);
+  BOOST_TEST(node.it->take_snapshot().views_given_up == 0u);
 }
 
 BOOST_AUTO_TEST_CASE(s12_the_timeout_grows_to_25_times_and_a_finalization_resets_it) {
@@ -656,7 +657,7 @@ BOOST_AUTO_TEST_CASE(s12_the_timeout_grows_to_25_times_and_a_finalization_resets
   const auto block = block_after(node.genesis, view, {tip_of(0, 1)});
   node.propose(block);
   node.hear(node.other(), certified(item_kind::finalize, view, block->id));
-  BOOST_TEST(node.it->look().pending);
+  BOOST_TEST(node.it->take_snapshot().pending);
   BOOST_TEST(wait_for_nullify_ms(node, view + 1) == 2 * delta_ms);
 }
 
@@ -751,8 +752,8 @@ struct timed_leader {
   }
   /// With `available_after_ms`, the proposal is early.
   void lead(std::int64_t duration_ms, std::int64_t available_after_ms = 0) {
-    while (nodes.leader(node.it->look().frontier) != node.self)
-      node.hear(node.other(), certified(item_kind::nullify, node.it->look().frontier));
+    while (nodes.leader(node.it->take_snapshot().frontier) != node.self)
+      node.hear(node.other(), certified(item_kind::nullify, node.it->take_snapshot().frontier));
     const auto next = tip_of(0, tip->content.height + 1);
     node.tell(available_after_ms > 0 ? work_changed{{}, {next}} : work_changed{{next}});
     tip = node.tell(cut_built{tip->id, {next}}).broadcasts<proposal>().at(0).block;
@@ -802,7 +803,7 @@ bool proposes_early(subject& leader) {
 }
 /// Lets the views of the others succeed with empty blocks.
 void finalize_until_it_leads(subject& node, block_ptr tip) {
-  for (auto view = node.it->look().frontier; nodes.leader(view) != node.self; ++view) {
+  for (auto view = node.it->take_snapshot().frontier; nodes.leader(view) != node.self; ++view) {
     tip = block_after(tip, view, {});
     node.propose(tip).hear(node.other(), certified(item_kind::finalize, view, tip->id));
   }
@@ -969,7 +970,7 @@ BOOST_AUTO_TEST_CASE(s14_a_peer_that_sees_no_work_is_sent_the_notarization_that_
   const auto block = block_after(node.genesis, 1, {tip_of(0, 1)});
   node.propose(block);
   node.hear(node.other(), certified(item_kind::notarize, 1, block->id));
-  BOOST_TEST(node.it->look().pending);
+  BOOST_TEST(node.it->take_snapshot().pending);
   const auto sent = pushed<certificate>(node, {2, 0, 0, false}); // it nullified view 1
   BOOST_TEST_REQUIRE(sent.size() == 1u);
   BOOST_TEST((sent[0].kind == item_kind::notarize && sent[0].block == block->id));
@@ -983,7 +984,7 @@ BOOST_AUTO_TEST_CASE(
   const auto empty = block_after(node.genesis, 2, {});
   node.hear(node.other(), certified(item_kind::nullify, 1)).propose(empty);
   node.hear(node.other(), certified(item_kind::notarize, 2, empty->id));
-  BOOST_TEST(!node.it->look().pending);
+  BOOST_TEST(!node.it->take_snapshot().pending);
   // The peer has a notarization of view 1, and a nullification of view 2.
   const auto sent = pushed<certificate>(node, {3, 0, 0, true});
   BOOST_TEST_REQUIRE(sent.size() == 1u);
@@ -1014,7 +1015,7 @@ BOOST_AUTO_TEST_CASE(s35_1_only_replies_to_the_open_round_count) {
 BOOST_AUTO_TEST_CASE(s35_2_a_reply_names_a_notarized_block_above_the_frontier) {
   subject node(not_first_leader);
   certify(node, block_after(node.genesis, 2, {tip_of(0, 1)}), item_kind::notarize);
-  BOOST_TEST(node.it->look().frontier == 1u);
+  BOOST_TEST(node.it->take_snapshot().frontier == 1u);
   BOOST_TEST((read_view_of(node) == 2u));
 }
 
@@ -1029,7 +1030,8 @@ BOOST_AUTO_TEST_CASE(s35_2_an_empty_block_counts_only_if_it_can_run_deferred_ope
     node.tell(
         executed{1, {}, {}, has_backlog ? std::optional<std::int64_t>(60'000) : std::nullopt});
     BOOST_TEST((read_view_of(node) == (has_backlog ? 2u : 1u)));
-    BOOST_TEST(node.it->look().pending == has_backlog, "a block that a reply names is work");
+    BOOST_TEST(node.it->take_snapshot().pending == has_backlog,
+               "a block that a reply names is work");
   }
 }
 
@@ -1040,12 +1042,12 @@ BOOST_AUTO_TEST_CASE(s35_3_a_node_that_has_lost_its_votes_does_not_reply) {
   BOOST_TEST(!read_view_of(node).has_value());
 }
 
-BOOST_AUTO_TEST_CASE(s36_a_node_is_level_as_of_the_reports_whose_heights_it_has_stored) {
+BOOST_AUTO_TEST_CASE(s36_a_node_is_in_sync_as_of_the_reports_whose_heights_it_has_stored) {
   subject node(not_first_leader);
   const auto start_ms = node.now.monotonic_ms;
   const auto report = [&](int peer, block_height height) {
     node.hear(node.other(peer), status{1, 0, height, false});
-    return node.it->look().level_ms.value_or(0) - start_ms;
+    return node.it->take_snapshot().in_sync_at_ms.value_or(0) - start_ms;
   };
   node.after_ms(1000);
   BOOST_TEST(report(0, 0) == 0, "two nodes are no quorum");
@@ -1075,7 +1077,7 @@ BOOST_AUTO_TEST_CASE(s15_a_finalization_is_stored_before_the_ancestors_are_execu
   BOOST_TEST(stored < place_of<deliver>(
                  node.last, [](const deliver&) { return true; }));
   node.boot(); // restarts before anything was executed
-  BOOST_TEST(node.it->look().finalized_view == 2u);
+  BOOST_TEST(node.it->take_snapshot().finalized_view == 2u);
 }
 
 BOOST_AUTO_TEST_CASE(s16_a_node_without_its_vote_log_follows_and_never_votes) {
@@ -1094,16 +1096,17 @@ BOOST_AUTO_TEST_CASE(s16_a_node_is_up_to_date_only_if_enough_peers_confirm_its_h
   subject node(not_first_leader);
   const auto report = [&](int nth, block_height height, bool votes) {
     node.hear(node.other(nth), status{1'000'000, 0, height, false, votes});
-    return node.it->look().is_up_to_date;
+    return node.it->take_snapshot().is_up_to_date;
   };
   BOOST_TEST(report(0, 5, true), "one peer may lie");
   BOOST_TEST(!report(1, 5, true));
   node.after_ms(delta_ms).after_ms(10 * delta_ms).after_ms(10 * delta_ms);
-  BOOST_TEST(!node.it->look().is_up_to_date, "although the peers do not send their blocks");
+  BOOST_TEST(!node.it->take_snapshot().is_up_to_date,
+             "although the peers do not send their blocks");
   BOOST_TEST(!report(1, 0, false), "this peer has lost its data, too");
   BOOST_TEST(report(0, 0, false), "nobody has more");
   node.tell(peer_down{node.other(0)});
-  BOOST_TEST(!node.it->look().is_up_to_date);
+  BOOST_TEST(!node.it->take_snapshot().is_up_to_date);
 }
 
 /// The disk was restored from an older copy, so only the peers have the newer votes.
@@ -1125,7 +1128,7 @@ BOOST_AUTO_TEST_CASE(s16_a_node_stops_voting_after_receiving_its_own_vote_that_i
     node.boot();
     node.hear(node.other(), each);
     BOOST_TEST(node.effects<stop_voting>().size() == 1u);
-    BOOST_TEST(node.it->look().observing);
+    BOOST_TEST(node.it->take_snapshot().observing);
     node.propose(block);
     node.after_ms(60'000);
     BOOST_TEST(node.broadcasts<vote>().empty());
@@ -1190,10 +1193,10 @@ BOOST_AUTO_TEST_CASE(s16_a_lone_node_counts_its_stored_votes_after_a_restart) {
     if (const auto* kept = std::get_if<persist>(&each))
       for (const auto& entry : kept->records)
         if (!std::holds_alternative<certificate>(entry)) votes.push_back(entry);
-  BOOST_TEST_REQUIRE(before.look().finalized_view == 1u);
+  BOOST_TEST_REQUIRE(before.take_snapshot().finalized_view == 1u);
   machine after(chosen, {tip, votes, false});
   after.handle({{2000, wall_ms}, started{}});
-  BOOST_TEST(after.look().finalized_view == 1u);
+  BOOST_TEST(after.take_snapshot().finalized_view == 1u);
 }
 
 BOOST_AUTO_TEST_CASE(s17_a_range_is_taken_only_if_it_links_to_a_certified_block) {
@@ -1204,7 +1207,7 @@ BOOST_AUTO_TEST_CASE(s17_a_range_is_taken_only_if_it_links_to_a_certified_block)
     fetched_range range{{one, two}, certified(item_kind::finalize, 3, two->id)};
     spoil(range, node.genesis);
     node.hear(node.other(), range);
-    return node.it->look().finalized_height == 2u;
+    return node.it->take_snapshot().finalized_height == 2u;
   };
   BOOST_TEST(takes([](auto&, auto&) {}));
   BOOST_TEST(!takes([](auto& x, auto&) { x.finalization.votes[0].second.raw[0] ^= 1; }));
@@ -1301,12 +1304,12 @@ BOOST_AUTO_TEST_CASE(s17_7_new_blocks_do_not_pile_up_while_a_node_catches_up) {
     if (view % 100 != 0 || view > 900) node.hear(node.other(), proposal{chain[view], {}});
     node.hear(node.other(), finalized(view));
   }
-  BOOST_TEST(node.it->look().blocks_held < 260u);
-  BOOST_TEST(node.it->look().views_held < 260u);
+  BOOST_TEST(node.it->take_snapshot().blocks_held < 260u);
+  BOOST_TEST(node.it->take_snapshot().views_held < 260u);
 
   // The peers have executed less than is final, and the node still reaches the newest block.
   node.hear(node.other(), fetched_range{{&chain[1], &chain[901]}, finalized(900)});
-  BOOST_TEST(node.it->look().finalized_height == 1000u);
+  BOOST_TEST(node.it->take_snapshot().finalized_height == 1000u);
 }
 
 BOOST_AUTO_TEST_CASE(s17_8_blocks_that_no_peer_has_executed_are_fetched_at_any_depth) {
@@ -1330,7 +1333,8 @@ BOOST_AUTO_TEST_CASE(s17_8_blocks_that_no_peer_has_executed_are_fetched_at_any_d
             node.hear(sent.to, fetched_block{block});
           }
     BOOST_TEST((fetched == std::set<view_number>{2, 5}));
-    BOOST_TEST(node.it->look().finalized_height == (kind == item_kind::finalize ? 400u : 0u));
+    BOOST_TEST(node.it->take_snapshot().finalized_height
+               == (kind == item_kind::finalize ? 400u : 0u));
   }
 }
 
@@ -1342,7 +1346,7 @@ BOOST_AUTO_TEST_CASE(s17_8_a_single_peer_cannot_feed_a_node_its_gap_from_the_top
   node.hear(faulty, certified(item_kind::finalize, 100, chain[100]->id));
   for (view_number view = 100; view > 1; --view)
     node.hear(faulty, fetched_block{chain[view]});
-  BOOST_TEST(node.it->look().blocks_held < 12u);
+  BOOST_TEST(node.it->take_snapshot().blocks_held < 12u);
 }
 
 BOOST_AUTO_TEST_CASE(s17_a_long_range_is_accepted_when_no_finalization_lies_within_it) {
@@ -1350,17 +1354,17 @@ BOOST_AUTO_TEST_CASE(s17_a_long_range_is_accepted_when_no_finalization_lies_with
   const auto chain = chain_on(node.genesis, 3000);
   node.hear(node.other(), fetched_range{{chain.begin() + 1, chain.end()},
                                         certified(item_kind::finalize, 3000, chain[3000]->id)});
-  BOOST_TEST(node.it->look().finalized_height == 3000u);
+  BOOST_TEST(node.it->take_snapshot().finalized_height == 3000u);
 }
 
 BOOST_AUTO_TEST_CASE(s17_blocks_that_do_not_link_to_the_certified_one_are_not_held) {
   subject node(not_first_leader);
   const auto one = block_after(node.genesis, 1, {tip_of(0, 1)});
   const auto two = block_after(one, 3, {tip_of(1, 1)});
-  const auto before = node.it->look().blocks_held;
+  const auto before = node.it->take_snapshot().blocks_held;
   node.hear(node.other(), fetched_range{{block_after(node.genesis, 1, {tip_of(2, 1)}), two},
                                         certified(item_kind::finalize, 3, two->id)});
-  BOOST_TEST(node.it->look().blocks_held == before);
+  BOOST_TEST(node.it->take_snapshot().blocks_held == before);
 }
 
 BOOST_AUTO_TEST_CASE(s18_two_contradicting_votes_of_one_node_are_evidence_once) {
@@ -1467,7 +1471,7 @@ BOOST_AUTO_TEST_CASE(s18_a_leader_puts_evidence_into_its_next_block) {
                          vote_of(faulty, item_kind::batch, 1, tip_of(faulty, 2).batch)};
   leader.tell(evidence_found{batches});
   leader.tell(evidence_found{batches});
-  BOOST_TEST(leader.it->look().untold_evidence == 2u);
+  BOOST_TEST(leader.it->take_snapshot().untold_evidence == 2u);
   const auto block = proposed_on(leader, leader.genesis, {tip_of(0, 1)});
   BOOST_TEST_REQUIRE(block);
   BOOST_TEST((block->content.contradictions == std::vector{votes, batches}));
@@ -1480,9 +1484,9 @@ BOOST_AUTO_TEST_CASE(s18_evidence_against_one_node_leaves_room_for_evidence_agai
     leader.tell(
         evidence_found{{vote_of(faulty, item_kind::batch, seq, tip_of(faulty, 1).batch),
                         vote_of(faulty, item_kind::batch, seq, tip_of(faulty, 2).batch)}});
-  BOOST_TEST(leader.it->look().untold_evidence == 256u);
+  BOOST_TEST(leader.it->take_snapshot().untold_evidence == 256u);
   hear_both(leader, two_votes(another, 2));
-  BOOST_TEST(leader.it->look().untold_evidence == 257u);
+  BOOST_TEST(leader.it->take_snapshot().untold_evidence == 257u);
 }
 
 BOOST_AUTO_TEST_CASE(s18_evidence_in_a_proposal_is_verified_once_while_batches_are_missing) {
@@ -1514,7 +1518,7 @@ BOOST_AUTO_TEST_CASE(s18_evidence_alone_is_not_work) {
   hear_both(leader, two_votes(leader.other(), 2));
   leader.after_ms(10 * delta_ms);
   BOOST_TEST(leader.broadcasts<proposal>().empty());
-  BOOST_TEST(!leader.it->look().pending);
+  BOOST_TEST(!leader.it->take_snapshot().pending);
 }
 
 BOOST_AUTO_TEST_CASE(
@@ -1546,7 +1550,7 @@ BOOST_AUTO_TEST_CASE(s18_evidence_in_a_final_block_is_not_included_again) {
     const bool beside_notarized = !two->content.contradictions.empty();
     leader.hear(leader.other(), certified(item_kind::finalize, 1, one->id));
     leader.tell(evidence_found{votes}); // the same evidence again
-    BOOST_TEST(leader.it->look().untold_evidence == (first_block_has_it ? 0u : 1u));
+    BOOST_TEST(leader.it->take_snapshot().untold_evidence == (first_block_has_it ? 0u : 1u));
     return beside_notarized;
   };
   BOOST_TEST(includes_evidence(false));
@@ -1608,7 +1612,7 @@ BOOST_AUTO_TEST_CASE(
     attest(0); // before this node has executed the block
     node.tell(executed{1, hash(digest_kind::execution, as_bytes("mine"))});
     attest(1);
-    BOOST_TEST((!node.it->look().head && node.effects<halted>().empty()));
+    BOOST_TEST((!node.it->take_snapshot().head && node.effects<halted>().empty()));
   }
 }
 
@@ -1626,9 +1630,9 @@ BOOST_AUTO_TEST_CASE(s37_a_head_needs_a_quorum_with_the_own_root) {
   node.tell(executed{1, mine});
   attest(0, mine);
   attest(1, block->id);
-  BOOST_TEST(!node.it->look().head);
+  BOOST_TEST(!node.it->take_snapshot().head);
   attest(2, mine);
-  const auto head = node.it->look().head;
+  const auto head = node.it->take_snapshot().head;
   BOOST_TEST_REQUIRE((head && head->signatures.size() == 3));
   for (const auto& [signer, signed_by] : head->signatures)
     BOOST_TEST(keyed(0).check({item_kind::attestation, signer, 1, mine, signed_by}));
@@ -1712,7 +1716,7 @@ BOOST_AUTO_TEST_CASE(s23_a_final_flush_block_proves_the_closing_block_and_is_not
   const auto delivered = node.effects<deliver>();
   BOOST_TEST_REQUIRE(delivered.size() == 1u);
   BOOST_TEST((delivered[0].proof.value().blocks == std::vector{last, flush}));
-  BOOST_TEST(!node.it->look().pending);
+  BOOST_TEST(!node.it->take_snapshot().pending);
 }
 
 BOOST_AUTO_TEST_CASE(s24_signatures_of_nodes_that_do_not_vote_never_count) {
@@ -1722,7 +1726,7 @@ BOOST_AUTO_TEST_CASE(s24_signatures_of_nodes_that_do_not_vote_never_count) {
   node.hear(0, with_stranger);
   for (const node_index each : {5, 6, 7})
     node.hear(0, vote_of(each, item_kind::nullify, 1));
-  BOOST_TEST(node.it->look().frontier == 1u);
+  BOOST_TEST(node.it->take_snapshot().frontier == 1u);
 }
 
 BOOST_AUTO_TEST_CASE(s24_signatures_for_another_epoch_never_count) {
@@ -1786,7 +1790,7 @@ BOOST_AUTO_TEST_CASE(s30_4_no_message_replaces_the_consent_of_the_operator) {
   const auto plan = plan_after(base);
   const fetched_range range{{base, plan.block}, plan.as_handover().proof.finalization};
   node.hear(node.other(), range.finalization).hear(node.other(), range);
-  BOOST_TEST(node.it->look().finalized_height == 0u);
+  BOOST_TEST(node.it->take_snapshot().finalized_height == 0u);
   node.recovery = plan;
   node.boot();
   node.hear(node.other(), range);
@@ -1801,8 +1805,8 @@ BOOST_AUTO_TEST_CASE(s30_5_finalizations_of_the_lost_part_are_ignored) {
   const auto lost = block_after(node.genesis, 5, {});
   const auto finalization = certified(item_kind::finalize, 5, lost->id);
   node.hear(node.other(), finalization).hear(node.other(), fetched_range{{lost}, finalization});
-  BOOST_TEST(node.it->look().finalized_height == 0u);
-  BOOST_TEST(!node.it->look().halted);
+  BOOST_TEST(node.it->take_snapshot().finalized_height == 0u);
+  BOOST_TEST(!node.it->take_snapshot().halted);
 }
 
 BOOST_AUTO_TEST_CASE(s25_4_evidence_of_another_epoch_is_not_kept) {
@@ -1811,7 +1815,7 @@ BOOST_AUTO_TEST_CASE(s25_4_evidence_of_another_epoch_is_not_kept) {
   old.domain.epoch = 0;
   node.tell(evidence_found{{old.make(item_kind::batch, 1, next_voter_set),
                             old.make(item_kind::batch, 1, domain.chain)}});
-  BOOST_TEST(node.it->look().untold_evidence == 0u);
+  BOOST_TEST(node.it->take_snapshot().untold_evidence == 0u);
 }
 
 // --- S31.5 to S31.7: subscriptions
@@ -1875,15 +1879,15 @@ BOOST_AUTO_TEST_CASE(s31_6_an_observer_takes_only_what_a_quorum_has_signed) {
   auto false_head = head_of(1, block->id);
   false_head.head.signatures[2].second = false_head.head.signatures[1].second;
   node.hear(first_choice, false_head).tell(executed{1, block->id});
-  BOOST_TEST(!node.it->look().head);
-  BOOST_TEST(!!node.hear(first_choice, head_of(1, block->id)).it->look().head);
+  BOOST_TEST(!node.it->take_snapshot().head);
+  BOOST_TEST(!!node.hear(first_choice, head_of(1, block->id)).it->take_snapshot().head);
 }
 
 BOOST_AUTO_TEST_CASE(s31_6_an_observer_halts_at_a_head_with_another_root) {
   subject node(observer);
   const auto block = block_after(node.genesis, 1, {});
   node.hear(first_choice, final_range(block)).tell(executed{1, block->id});
-  BOOST_TEST(node.hear(first_choice, head_of(1, domain.chain)).it->look().halted);
+  BOOST_TEST(node.hear(first_choice, head_of(1, domain.chain)).it->take_snapshot().halted);
 }
 
 BOOST_AUTO_TEST_CASE(s31_6_blocks_beyond_a_gap_are_kept_and_the_gap_is_fetched_at_once) {

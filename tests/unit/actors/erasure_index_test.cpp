@@ -47,19 +47,21 @@ BOOST_AUTO_TEST_CASE(a_fetched_block_keeps_no_digest_of_a_key_that_only_erased_a
   storage::ledger_commit commit;
   commit.result = std::make_shared<execution>();
   contract_executor::add_erasure_records(commit, {whole}, *rules);
-  const auto is_mentioned = [&](std::int64_t id) {
+  const auto is_indexed = [&](std::int64_t id) {
     const auto key =
         contracts::key_of(*rules->find_table("shop.items"), value_list{id}).value();
     const auto subject = contract_executor::hashed_row_subject("shop.items", key);
-    return std::ranges::count(commit.mentions, subject, &storage::mention::subject) > 0;
+    return std::ranges::count(commit.erasure_index_entries, subject,
+                              &storage::erasure_index_entry::subject)
+           > 0;
   };
-  BOOST_TEST_REQUIRE(is_mentioned(1));
+  BOOST_TEST_REQUIRE(is_indexed(1));
 
-  contract_executor::remove_erased_mentions(commit, {erase_arguments(*whole, std::array{0u})},
-                                            *rules);
+  contract_executor::remove_erased_index_entries(
+      commit, {erase_arguments(*whole, std::array{0u})}, *rules);
 
-  BOOST_TEST(!is_mentioned(1));
-  BOOST_TEST(is_mentioned(2));
+  BOOST_TEST(!is_indexed(1));
+  BOOST_TEST(is_indexed(2));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

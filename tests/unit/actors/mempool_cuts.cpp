@@ -231,7 +231,7 @@ BOOST_AUTO_TEST_CASE(a_partial_answer_is_continued) {
     effects = each.hear(asked[0].first, fetched_batches{{one[2], one[1], one[0]}});
     BOOST_TEST(all<batches_ready>(effects).size() == 1u);
     BOOST_TEST(each.has(one[4]));
-    BOOST_TEST(each.here->look().lanes[1].stored == one[4]->tip());
+    BOOST_TEST(each.here->take_snapshot().lanes[1].stored == one[4]->tip());
   }
 }
 
@@ -274,8 +274,8 @@ BOOST_AUTO_TEST_CASE(a_certified_fork_is_fetched_stored_and_followed) {
   BOOST_TEST(all<batches_ready>(effects).size() == 1u);
   BOOST_TEST(node.has(theirs[0]));
   BOOST_TEST(node.has(theirs[1]));
-  BOOST_TEST(node.here->look().evidence >= 1u);
-  BOOST_TEST(node.here->look().lanes[1].stored == theirs[1]->tip());
+  BOOST_TEST(node.here->take_snapshot().evidence >= 1u);
+  BOOST_TEST(node.here->take_snapshot().lanes[1].stored == theirs[1]->tip());
   const auto have = broadcasts<have_message>(effects);
   BOOST_TEST_REQUIRE(have.size() == 1u);
   BOOST_TEST(have[0].tips[0] == ours[0]->tip()); // up to the fork, until one side is final
@@ -287,8 +287,8 @@ BOOST_AUTO_TEST_CASE(a_certified_fork_is_fetched_stored_and_followed) {
   BOOST_TEST(node.has(next));
   for (const node_index peer : {1, 2})
     node.hear(peer, have_message{{next->tip()}});
-  BOOST_TEST(node.here->look().lanes[1].available == next->tip());
-  BOOST_TEST(!node.here->look().lanes[1].forked);
+  BOOST_TEST(node.here->take_snapshot().lanes[1].available == next->tip());
+  BOOST_TEST(!node.here->take_snapshot().lanes[1].forked);
 }
 
 BOOST_AUTO_TEST_CASE(a_certified_batch_is_stored_even_if_it_forks_the_lane) {
@@ -307,7 +307,7 @@ BOOST_AUTO_TEST_CASE(a_fork_that_became_final_elsewhere_replaces_the_chain) {
   for (const auto& each : ours)
     node.hear_batch(each);
   node.handle(cut_finalized{cut_at(4, {theirs[0]->tip()})});
-  const auto seen = node.here->look().lanes[1];
+  const auto seen = node.here->take_snapshot().lanes[1];
   BOOST_TEST(seen.stored == theirs[0]->tip());
   BOOST_TEST(seen.available == theirs[0]->tip());
   const auto next = batch_of(1, 2, theirs[0]->id, 2);
@@ -321,7 +321,7 @@ BOOST_AUTO_TEST_CASE(cuts_at_or_below_the_final_one_are_ready) {
   node.handle(batches_wanted{block_a, empty_cut(4), cut_at(4, {one[1]->tip()}), false});
   const auto effects = node.handle(cut_finalized{cut_at(4, {one[1]->tip()})});
   BOOST_TEST(all<batches_ready>(effects).size() == 1u);
-  BOOST_TEST(node.here->look().missing == 0u);
+  BOOST_TEST(node.here->take_snapshot().missing == 0u);
 }
 
 BOOST_AUTO_TEST_CASE(a_cut_that_can_no_longer_become_final_is_dropped) {
@@ -334,11 +334,11 @@ BOOST_AUTO_TEST_CASE(a_cut_that_can_no_longer_become_final_is_dropped) {
     // This cut can still follow the first final one.
     const auto later = cut_at(4, {lost->tip(), real->tip()});
     node.handle(batches_wanted{block_b, empty_cut(4), later, certified});
-    BOOST_TEST(node.here->look().wants == 2u);
+    BOOST_TEST(node.here->take_snapshot().wants == 2u);
     node.handle(cut_finalized{cut_at(4, {real->tip()})});
-    BOOST_TEST(node.here->look().wants == 1u);
+    BOOST_TEST(node.here->take_snapshot().wants == 1u);
     node.handle(cut_finalized{cut_at(4, {batch_of(2, 2, real->id)->tip()})});
-    BOOST_TEST(node.here->look().wants == 0u);
+    BOOST_TEST(node.here->take_snapshot().wants == 0u);
     BOOST_TEST(silent(node.wait(60'000)));
   }
 }
@@ -350,7 +350,7 @@ BOOST_AUTO_TEST_CASE(proposed_batches_that_no_peer_has_are_given_up) {
     const auto block = hash(digest_kind::block, bytes_view(raw));
     node.handle(batches_wanted{block, empty_cut(4), cut_at(4, {{1, 1 + i % 9, block}}), false});
   }
-  BOOST_TEST(node.here->look().wants <= 4u * 4 + 64);
+  BOOST_TEST(node.here->take_snapshot().wants <= 4u * 4 + 64);
   node.wait(600'000);
   BOOST_TEST(silent(node.wait(600'000)));
   // Batches of a certified block are still fetched.
@@ -386,7 +386,7 @@ BOOST_AUTO_TEST_CASE(operations_of_all_nodes_become_final_everywhere_and_then_tr
     for (const auto& [i, effects] : network.seen)
       BOOST_TEST(silent(effects));
     for (const auto& each : network.nodes)
-      BOOST_TEST(each.here->look().held_bytes == 0u);
+      BOOST_TEST(each.here->take_snapshot().held_bytes == 0u);
   }
 }
 
@@ -403,10 +403,10 @@ BOOST_AUTO_TEST_CASE(batches_become_available_even_if_many_messages_are_lost) {
   }
   network.wait(20'000);
   for (const auto& each : network.nodes)
-    for (const auto& lane : each.here->look().lanes) {
+    for (const auto& lane : each.here->take_snapshot().lanes) {
       BOOST_TEST(lane.stored.seq > 5u);
       BOOST_TEST(lane.available == lane.stored);
-      BOOST_TEST(lane.stored == network.nodes[lane.stored.lane].here->look().own_tip);
+      BOOST_TEST(lane.stored == network.nodes[lane.stored.lane].here->take_snapshot().own_tip);
     }
   BOOST_TEST_REQUIRE(network.finalize(2).value_or(0) == 4u);
 }
@@ -420,7 +420,7 @@ BOOST_AUTO_TEST_CASE(a_disconnected_node_catches_up_with_certified_cuts) {
     network.wait(10);
     if (i % 4 != 3) continue;
     auto next = network.final_cut;
-    next[0] = network.nodes[0].here->look().own_tip;
+    next[0] = network.nodes[0].here->take_snapshot().own_tip;
     cuts.push_back(next);
     network.final_cut = next;
     for (node_index k = 0; k < 3; ++k)
@@ -437,8 +437,8 @@ BOOST_AUTO_TEST_CASE(a_disconnected_node_catches_up_with_certified_cuts) {
   BOOST_TEST(all<batches_ready>(network.seen[3]).size() == cuts.size() - 1);
   for (std::size_t i = 1; i < cuts.size(); ++i)
     network.nodes[3].handle(cut_finalized{cuts[i]});
-  BOOST_TEST(network.nodes[3].here->look().lanes[0].stored
-             == network.nodes[0].here->look().own_tip);
+  BOOST_TEST(network.nodes[3].here->take_snapshot().lanes[0].stored
+             == network.nodes[0].here->take_snapshot().own_tip);
 }
 
 BOOST_AUTO_TEST_CASE(after_all_nodes_restart_pending_batches_become_available_again) {
@@ -453,7 +453,7 @@ BOOST_AUTO_TEST_CASE(after_all_nodes_restart_pending_batches_become_available_ag
     network.restart(i);
   network.wait(2000);
   for (const auto& each : network.nodes)
-    BOOST_TEST(each.here->look().lanes[0].available.seq == 1u);
+    BOOST_TEST(each.here->take_snapshot().lanes[0].available.seq == 1u);
 }
 
 BOOST_AUTO_TEST_CASE(a_forked_lane_stalls_only_itself_and_all_nodes_get_the_evidence) {
@@ -466,13 +466,13 @@ BOOST_AUTO_TEST_CASE(a_forked_lane_stalls_only_itself_and_all_nodes_get_the_evid
   network.submit(2, {operation_of(5)});
   network.wait(5000);
   for (node_index i = 0; i < 3; ++i) {
-    BOOST_TEST(network.nodes[i].here->look().lanes[2].available.seq == 1u);
-    BOOST_TEST(network.nodes[i].here->look().lanes[3].available.seq == 0u);
-    BOOST_TEST(network.nodes[i].here->look().evidence == 1u);
+    BOOST_TEST(network.nodes[i].here->take_snapshot().lanes[2].available.seq == 1u);
+    BOOST_TEST(network.nodes[i].here->take_snapshot().lanes[3].available.seq == 0u);
+    BOOST_TEST(network.nodes[i].here->take_snapshot().evidence == 1u);
   }
   for (node_index i = 0; i < 3; ++i)
-    network.dispatch(i, network.nodes[i].handle(
-                            cut_finalized{cut_at(4, {network.nodes[2].here->look().own_tip})}));
+    network.dispatch(i, network.nodes[i].handle(cut_finalized{
+                            cut_at(4, {network.nodes[2].here->take_snapshot().own_tip})}));
   network.run();
   network.wait(10'000);
   network.seen.clear();

@@ -29,7 +29,7 @@ BOOST_AUTO_TEST_CASE(a_batch_without_its_owners_signature_is_refused) {
   BOOST_TEST(silent(node.hear(1, batch_message{batch_of(4, 1, {})})), "there is no lane 4");
   BOOST_TEST(silent(node.hear(1, batch_message{nullptr})));
   BOOST_TEST(silent(node.hear(1, batch_message{batch_of(1, 0, {})})), "lanes begin at 1");
-  BOOST_TEST(node.here->look().dropped == 5u);
+  BOOST_TEST(node.here->take_snapshot().dropped == 5u);
 }
 
 BOOST_AUTO_TEST_CASE(a_batch_too_large_for_any_block_is_refused) {
@@ -42,7 +42,7 @@ BOOST_AUTO_TEST_CASE(a_batch_too_large_for_any_block_is_refused) {
   BOOST_TEST_REQUIRE(sent<fetch_batches>(node.wait(400)).size() > 0u);
   BOOST_TEST(all<batches_ready>(node.hear(1, fetched_batches{{large}})).empty());
   BOOST_TEST(!node.has(large));
-  BOOST_TEST(node.here->look().dropped == 2u);
+  BOOST_TEST(node.here->take_snapshot().dropped == 2u);
   node.hear_batch(small);
   BOOST_TEST(node.has(small));
 }
@@ -60,7 +60,7 @@ BOOST_AUTO_TEST_CASE(a_batch_with_erased_arguments_is_refused_until_it_is_certif
   BOOST_TEST_REQUIRE(sent<fetch_batches>(node.wait(400)).size() > 0u);
   node.hear(1, fetched_batches{{less}});
   BOOST_TEST(!node.has(full));
-  BOOST_TEST(node.here->look().dropped == 2u);
+  BOOST_TEST(node.here->take_snapshot().dropped == 2u);
   node.hear_batch(full);
   BOOST_TEST(node.has(full));
 }
@@ -113,13 +113,13 @@ BOOST_AUTO_TEST_CASE(announcements_that_came_before_the_batch_count_once_it_is_h
   for (const auto& each : lane)
     for (const node_index peer : {1, 2})
       node.hear(peer, have_message{{each->tip()}});
-  BOOST_TEST(node.here->look().lanes[1].available.seq == 0u);
+  BOOST_TEST(node.here->take_snapshot().lanes[1].available.seq == 0u);
   for (std::size_t i = 0; i < 5; ++i)
     node.hear_batch(lane[i]);
-  BOOST_TEST(node.here->look().lanes[1].available.seq == 5u);
+  BOOST_TEST(node.here->take_snapshot().lanes[1].available.seq == 5u);
   for (std::size_t i = 5; i < 20; ++i)
     node.hear_batch(lane[i]);
-  BOOST_TEST(node.here->look().lanes[1].available.seq == 20u);
+  BOOST_TEST(node.here->take_snapshot().lanes[1].available.seq == 20u);
 }
 
 BOOST_AUTO_TEST_CASE(an_announcement_of_the_other_side_of_a_fork_does_not_count) {
@@ -149,8 +149,8 @@ BOOST_AUTO_TEST_CASE(a_second_batch_for_one_place_is_evidence_once_and_is_not_st
   BOOST_TEST(!node.has(second));
   BOOST_TEST(silent(node.hear_batch(second)));
   BOOST_TEST(silent(node.hear_batch(third)));
-  BOOST_TEST(node.here->look().evidence == 1u);
-  BOOST_TEST(node.here->look().lanes[1].forked);
+  BOOST_TEST(node.here->take_snapshot().evidence == 1u);
+  BOOST_TEST(node.here->take_snapshot().lanes[1].forked);
 }
 
 BOOST_AUTO_TEST_CASE(evidence_is_also_found_in_batches_that_were_not_requested) {
@@ -201,9 +201,9 @@ BOOST_AUTO_TEST_CASE(a_gap_is_fetched_and_the_batches_after_it_are_stored_in_ord
   BOOST_TEST_REQUIRE(kept[0].batches.size() == 3u);
   for (std::size_t i = 0; i < 3; ++i)
     BOOST_TEST(kept[0].batches[i]->content.seq == i + 2);
-  BOOST_TEST(node.here->look().lanes[1].stored == lane[3]->tip());
-  BOOST_TEST(node.here->look().held_bytes == 0u);
-  BOOST_TEST(node.here->look().missing == 0u);
+  BOOST_TEST(node.here->take_snapshot().lanes[1].stored == lane[3]->tip());
+  BOOST_TEST(node.here->take_snapshot().held_bytes == 0u);
+  BOOST_TEST(node.here->take_snapshot().missing == 0u);
 }
 
 BOOST_AUTO_TEST_CASE(announced_batches_that_do_not_arrive_are_fetched_from_the_announcers) {
@@ -222,7 +222,7 @@ BOOST_AUTO_TEST_CASE(announced_batches_that_do_not_arrive_are_fetched_from_the_a
   }
   BOOST_TEST((peers == std::set<node_index>{2, 3}));
   node.hear(3, fetched_batches{{lane[1], lane[0]}});
-  BOOST_TEST(node.here->look().lanes[1].stored == lane[1]->tip());
+  BOOST_TEST(node.here->take_snapshot().lanes[1].stored == lane[1]->tip());
 }
 
 BOOST_AUTO_TEST_CASE(
@@ -355,10 +355,10 @@ BOOST_AUTO_TEST_CASE(a_peer_whose_announcements_keep_changing_gets_one_request_a
 BOOST_AUTO_TEST_CASE(a_batch_whose_parents_no_peer_has_is_given_up) {
   subject node(4);
   node.hear_batch(batch_of(1, 50, hash(digest_kind::batch, as_bytes("invented"))));
-  BOOST_TEST(node.here->look().held_bytes > 0u);
+  BOOST_TEST(node.here->take_snapshot().held_bytes > 0u);
   BOOST_TEST(!sent<fetch_batches>(node.wait(30'000)).empty());
   BOOST_TEST(silent(node.wait(600'000)));
-  BOOST_TEST(node.here->look().held_bytes == 0u);
+  BOOST_TEST(node.here->take_snapshot().held_bytes == 0u);
 }
 
 BOOST_AUTO_TEST_CASE(batches_beyond_the_window_are_not_kept) {
@@ -366,15 +366,15 @@ BOOST_AUTO_TEST_CASE(batches_beyond_the_window_are_not_kept) {
   const auto lane = lane_of(1, 12);
   BOOST_TEST(silent(node.hear_batch(lane[10])));
   node.hear_batch(lane[9]);
-  BOOST_TEST(node.here->look().held_bytes == lane[9]->body.size());
+  BOOST_TEST(node.here->take_snapshot().held_bytes == lane[9]->body.size());
   for (std::size_t i = 0; i < 12; ++i)
     node.hear_batch(lane[i]);
-  BOOST_TEST(node.here->look().lanes[1].stored == lane[9]->tip());
+  BOOST_TEST(node.here->take_snapshot().lanes[1].stored == lane[9]->tip());
   auto cut = empty_cut(4);
   cut[1] = lane[4]->tip();
   node.handle(cut_finalized{cut});
   node.hear_batch(lane[10]);
-  BOOST_TEST(node.here->look().lanes[1].stored == lane[10]->tip());
+  BOOST_TEST(node.here->take_snapshot().lanes[1].stored == lane[10]->tip());
 }
 
 BOOST_AUTO_TEST_CASE(memory_for_waiting_batches_is_limited_and_dropped_ones_are_fetched_again) {
@@ -385,7 +385,7 @@ BOOST_AUTO_TEST_CASE(memory_for_waiting_batches_is_limited_and_dropped_ones_are_
   const auto lane = lane_of(1, 100, 1, {}, 0, 10'000);
   for (std::size_t i = 99; i > 0; --i)
     node.hear_batch(lane[i]);
-  BOOST_TEST(node.here->look().held_bytes <= 2 * node.chosen.block_payload_bytes);
+  BOOST_TEST(node.here->take_snapshot().held_bytes <= 2 * node.chosen.block_payload_bytes);
   node.hear_batch(lane[0]);
   for (int round = 0; round < 20 && !node.has(lane[99]); ++round)
     for (const auto& [to, request] : sent<fetch_batches>(node.wait(100))) {
@@ -395,7 +395,7 @@ BOOST_AUTO_TEST_CASE(memory_for_waiting_batches_is_limited_and_dropped_ones_are_
       node.hear(to, answer);
     }
   BOOST_TEST(node.has(lane[99]));
-  BOOST_TEST(node.here->look().held_bytes == 0u);
+  BOOST_TEST(node.here->take_snapshot().held_bytes == 0u);
 }
 
 BOOST_AUTO_TEST_CASE(hostile_announcements_and_requests_change_nothing) {
@@ -414,7 +414,7 @@ BOOST_AUTO_TEST_CASE(hostile_announcements_and_requests_change_nothing) {
   node.handle(cut_wanted{any, {}});
   node.handle(cut_finalized{{{99, 5, any}}});
   BOOST_TEST(silent(node.wait(60'000)));
-  BOOST_TEST(node.here->look().missing == 0u);
+  BOOST_TEST(node.here->take_snapshot().missing == 0u);
   BOOST_TEST(node.disk.empty());
 }
 
@@ -519,7 +519,7 @@ BOOST_AUTO_TEST_CASE(evidence_of_the_last_fork_is_sent_once_the_earlier_ones_are
   const auto ours = lane_of(1, 5, 1, {}, 1), theirs = lane_of(1, 5, 1, {}, 2);
   for (std::size_t i = 0; i < 5; ++i)
     node.hear_batch(ours[i]), node.hear_batch(theirs[i]);
-  BOOST_TEST(node.here->look().evidence == 5u);
+  BOOST_TEST(node.here->take_snapshot().evidence == 5u);
   auto cut = empty_cut(4);
   cut[1] = ours[3]->tip();
   node.handle(cut_finalized{cut});
@@ -560,7 +560,7 @@ BOOST_AUTO_TEST_CASE(evidence_of_a_fork_is_accepted_without_the_batches) {
   subject node(4);
   const auto effects = node.hear(3, fork_evidence{fork_at(1, 2)});
   BOOST_TEST(all<evidence_found>(effects).size() == 1u);
-  BOOST_TEST(node.here->look().lanes[1].forked);
+  BOOST_TEST(node.here->take_snapshot().lanes[1].forked);
   BOOST_TEST(silent(node.hear(2, fork_evidence{fork_at(1, 2)})), "once for each number");
   BOOST_TEST(silent(node.hear_batch(batch_of(1, 2, {}, 1))), "a forked batch is ignored");
 
@@ -621,10 +621,10 @@ BOOST_AUTO_TEST_CASE(hostile_evidence_of_a_fork_changes_nothing) {
     BOOST_TEST(silent(node.hear(3, fork_evidence{each})));
     BOOST_TEST(checks <= 2u);
   }
-  BOOST_TEST(node.here->look().dropped
+  BOOST_TEST(node.here->take_snapshot().dropped
              == std::size(not_worth_a_check) + std::size(badly_signed));
-  BOOST_TEST(node.here->look().evidence == 1u);
-  BOOST_TEST(!node.here->look().lanes[2].forked);
+  BOOST_TEST(node.here->take_snapshot().evidence == 1u);
+  BOOST_TEST(!node.here->take_snapshot().lanes[2].forked);
 }
 
 BOOST_AUTO_TEST_CASE(a_peer_that_sends_bad_signatures_is_ignored_for_a_while) {
@@ -667,7 +667,7 @@ BOOST_AUTO_TEST_CASE(signatures_are_checked_only_if_the_batch_can_be_used) {
   for (std::uint32_t i = 1; i <= 100; ++i)
     node.hear_batch(batch_of(1, 2, batch_of(1, 1, {}, i)->id, i));
   BOOST_TEST(checks == 1u, "they do not follow the tip");
-  BOOST_TEST(node.here->look().dropped == 100u);
+  BOOST_TEST(node.here->take_snapshot().dropped == 100u);
 
   node.hear_batch(lane[1]);
   BOOST_TEST(node.has(lane[1]), "the other batches do not block it");
@@ -675,7 +675,7 @@ BOOST_AUTO_TEST_CASE(signatures_are_checked_only_if_the_batch_can_be_used) {
   for (std::uint32_t i = 1; i <= 100; ++i)
     node.hear_batch(batch_of(1, 2, batch_of(1, 1, {}, i)->id, i));
   BOOST_TEST(checks == 3u, "only the first one is checked, as evidence");
-  BOOST_TEST(node.here->look().evidence == 1u);
+  BOOST_TEST(node.here->take_snapshot().evidence == 1u);
 }
 
 BOOST_AUTO_TEST_CASE(the_signature_of_a_waiting_batch_is_checked_once) {
@@ -689,7 +689,7 @@ BOOST_AUTO_TEST_CASE(the_signature_of_a_waiting_batch_is_checked_once) {
     for (std::size_t k = 2; k < lane.size(); ++k)
       node.hear_batch(lane[k]);
   BOOST_TEST(checks == lane.size() - 2);
-  BOOST_TEST(node.here->look().held_bytes < lane.size() * 400u);
+  BOOST_TEST(node.here->take_snapshot().held_bytes < lane.size() * 400u);
 
   auto other = *lane.back(); // the owner can make many valid signatures of one batch
   other.signed_by.raw[63] ^= 1;
@@ -728,7 +728,7 @@ BOOST_AUTO_TEST_CASE(a_repeated_answer_causes_no_signature_checks) {
   for (std::uint32_t i = 1; i <= 100; ++i)
     answer(branch(i));
   BOOST_TEST(checks == first.size(), "one more for each number, as evidence");
-  BOOST_TEST(node.here->look().evidence == first.size());
+  BOOST_TEST(node.here->take_snapshot().evidence == first.size());
 }
 
 BOOST_AUTO_TEST_CASE(after_a_restart_a_fork_on_disk_is_not_available) {
@@ -743,8 +743,8 @@ BOOST_AUTO_TEST_CASE(after_a_restart_a_fork_on_disk_is_not_available) {
   for (const node_index peer : {1, 2})
     for (const auto& each : {ours, theirs})
       node.hear(peer, have_message{{each->tip()}});
-  BOOST_TEST(node.here->look().lanes[1].forked);
-  BOOST_TEST(node.here->look().lanes[1].available.seq == 0u);
+  BOOST_TEST(node.here->take_snapshot().lanes[1].forked);
+  BOOST_TEST(node.here->take_snapshot().lanes[1].available.seq == 0u);
 
   const auto shown = sent<fork_evidence>(node.hear(3, have_message{{ours->tip()}}));
   BOOST_TEST_REQUIRE(shown.size() == 1u, "a peer that has only one side is sent the evidence");
@@ -786,9 +786,9 @@ BOOST_AUTO_TEST_CASE(a_fork_is_detected_even_if_one_of_its_batches_was_dropped) 
   const auto lane = lane_of(1, 20, 1, {}, 0, 10'000), fork = lane_of(1, 20, 1, {}, 1, 10'000);
   for (std::size_t i = 19; i > 0; --i)
     node.hear_batch(lane[i]);
-  BOOST_TEST_REQUIRE(node.here->look().held_bytes < 19 * lane[0]->body.size());
+  BOOST_TEST_REQUIRE(node.here->take_snapshot().held_bytes < 19 * lane[0]->body.size());
   node.hear_batch(fork[19]); // the batches farthest from the tip were dropped first
-  BOOST_TEST(node.here->look().lanes[1].forked);
+  BOOST_TEST(node.here->take_snapshot().lanes[1].forked);
   const auto shown = sent<fork_evidence>(node.hear(2, have_message{{lane[19]->tip()}}));
   BOOST_TEST_REQUIRE(shown.size() == 1u);
   BOOST_TEST((shown[0].second.fork == evidence{lane[19]->as_item(), fork[19]->as_item()}));

@@ -113,7 +113,7 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_forked_lane_refuses_operations_until_the_fork
   BOOST_TEST(node.verdicts(node.submit({operation_of(2)}))[0] == admission::forked);
   BOOST_TEST(broadcasts<batch_message>(node.wait(60'000)).empty());
   auto cut = empty_cut(4);
-  cut[0] = node.here->look().own_tip;
+  cut[0] = node.here->take_snapshot().own_tip;
   node.handle(cut_finalized{cut});
   node.submit({operation_of(2)});
   BOOST_TEST(node.verdicts(node.wait(5))[0] == admission::accepted);
@@ -126,7 +126,7 @@ BOOST_AUTO_TEST_CASE(a_batch_is_sealed_at_once_when_it_is_large_enough) {
   const auto batches = broadcasts<batch_message>(effects);
   BOOST_TEST_REQUIRE(batches.size() == 1u);
   BOOST_TEST(batches[0].batch->content.operations.size() == 2u);
-  BOOST_TEST(node.here->look().queued_operations == 1u);
+  BOOST_TEST(node.here->take_snapshot().queued_operations == 1u);
   BOOST_TEST(broadcasts<batch_message>(node.wait(5)).size() == 1u);
 }
 
@@ -149,7 +149,7 @@ BOOST_AUTO_TEST_CASE(an_operation_without_its_arguments_is_refused) {
   bare.erased = {100, false, digest{}};
   bare.arguments = {};
   node.submit({bare, operation_of(2)});
-  BOOST_TEST(node.here->look().queued_operations == 1u);
+  BOOST_TEST(node.here->take_snapshot().queued_operations == 1u);
   const auto verdicts = node.verdicts(node.wait(5));
   BOOST_TEST(verdicts[0] == admission::erased);
   BOOST_TEST(verdicts[1] == admission::accepted);
@@ -192,7 +192,7 @@ BOOST_AUTO_TEST_CASE(a_repeated_operation_is_known_until_the_first_one_is_final)
   node.wait(5);
   BOOST_TEST(node.verdicts(node.submit({operation_of(1)}))[0] == admission::known);
   auto cut = empty_cut(4);
-  cut[0] = node.here->look().own_tip;
+  cut[0] = node.here->take_snapshot().own_tip;
   node.handle(cut_finalized{cut});
   node.submit({operation_of(1)});
   BOOST_TEST(node.verdicts(node.wait(5))[0] == admission::accepted);
@@ -223,7 +223,7 @@ BOOST_AUTO_TEST_CASE(admission_is_bounded_until_batches_are_final) {
   BOOST_TEST(verdicts[4] == admission::known);
   BOOST_TEST(node.verdicts(node.submit({operation_of(5)}))[0] == admission::overloaded);
   auto cut = empty_cut(4);
-  cut[0] = node.here->look().own_tip;
+  cut[0] = node.here->take_snapshot().own_tip;
   node.handle(cut_finalized{cut});
   node.submit({operation_of(5)});
   BOOST_TEST(node.verdicts(node.wait(5))[0] == admission::accepted);
@@ -240,7 +240,7 @@ BOOST_AUTO_TEST_CASE(one_account_cannot_fill_the_queue) {
   BOOST_TEST(verdicts[4] == admission::accepted);
   // Final operations do not count any more.
   auto cut = empty_cut(4);
-  cut[0] = node.here->look().own_tip;
+  cut[0] = node.here->take_snapshot().own_tip;
   node.handle(cut_finalized{cut});
   node.submit({operation_of(6), operation_of(7), operation_of(8)});
   BOOST_TEST(node.verdicts(node.wait(5))[2] == admission::accepted);
@@ -254,13 +254,14 @@ BOOST_AUTO_TEST_CASE(an_operation_overtakes_the_queue_of_another_account) {
     import.push_back(operation_of(i, 400));
   node.submit(std::move(import));
   node.wait(5);
-  BOOST_TEST(node.here->look().own_tip.seq == 2u, "more would be in front of everyone");
+  BOOST_TEST(node.here->take_snapshot().own_tip.seq == 2u,
+             "more would be in front of everyone");
   auto by_other = operation_of(100);
   by_other.author = "guard";
   BOOST_TEST(all<admitted>(node.submit({by_other})).empty());
   BOOST_TEST(all<admitted>(node.wait(5)).empty());
   auto cut = empty_cut(4);
-  cut[0] = node.here->look().own_tip;
+  cut[0] = node.here->take_snapshot().own_tip;
   const auto effects = node.handle(cut_finalized{cut});
   const auto next = broadcasts<batch_message>(effects);
   BOOST_TEST_REQUIRE(!next.empty());
@@ -283,10 +284,10 @@ BOOST_AUTO_TEST_CASE(the_lane_window_holds_batches_back_until_earlier_ones_are_f
     node.submit({operation_of(i)});
     node.wait(5);
   }
-  BOOST_TEST(node.here->look().own_tip.seq == 2u);
-  BOOST_TEST(node.here->look().queued_operations == 2u);
+  BOOST_TEST(node.here->take_snapshot().own_tip.seq == 2u);
+  BOOST_TEST(node.here->take_snapshot().queued_operations == 2u);
   auto cut = empty_cut(4);
-  cut[0] = node.here->look().own_tip;
+  cut[0] = node.here->take_snapshot().own_tip;
   const auto effects = node.handle(cut_finalized{cut});
   BOOST_TEST_REQUIRE(broadcasts<batch_message>(effects).size() == 1u);
   BOOST_TEST(broadcasts<batch_message>(effects)[0].batch->content.operations.size() == 2u);
@@ -312,21 +313,21 @@ BOOST_AUTO_TEST_CASE(a_restarted_node_never_reuses_a_number_of_its_lane) {
     network.submit(0, {operation_of(i)});
     network.wait(10);
   }
-  const auto before = network.nodes[0].here->look().own_tip;
+  const auto before = network.nodes[0].here->take_snapshot().own_tip;
   BOOST_TEST(before.seq == 3u);
   network.restart(0);
   network.submit(0, {operation_of(4)});
   network.wait(10);
-  const auto after = network.nodes[0].here->look().own_tip;
+  const auto after = network.nodes[0].here->take_snapshot().own_tip;
   BOOST_TEST(after.seq == 4u);
   BOOST_TEST((network.nodes[0].disk.at(after)->content.parent == before.batch));
   for (const auto& each : network.nodes)
-    BOOST_TEST(each.here->look().evidence == 0u);
+    BOOST_TEST(each.here->take_snapshot().evidence == 0u);
   // The same if the final cut is ahead of the disk.
   auto cut = empty_cut(4);
   cut[0] = after;
   machine bare(settings_of(0, 4), recovered{cut, {}});
-  BOOST_TEST(bare.look().own_tip == after);
+  BOOST_TEST(bare.take_snapshot().own_tip == after);
 }
 
 BOOST_AUTO_TEST_CASE(a_node_with_an_old_copy_of_its_disk_fetches_its_lane_from_peers_first) {
@@ -335,7 +336,7 @@ BOOST_AUTO_TEST_CASE(a_node_with_an_old_copy_of_its_disk_fetches_its_lane_from_p
   const auto asked = sent<fetch_batches>(node.hear(1, batch_message{lane[2]}));
   node.submit({operation_of(9)});
   node.wait(20);
-  BOOST_TEST(node.here->look().own_tip.seq == 0u);
+  BOOST_TEST(node.here->take_snapshot().own_tip.seq == 0u);
   BOOST_TEST_REQUIRE(!asked.empty());
   BOOST_TEST(asked[0].second.tip == lane[1]->tip());
   const auto effects = node.hear(asked[0].first, fetched_batches{{lane[1], lane[0]}});
@@ -455,7 +456,7 @@ BOOST_AUTO_TEST_CASE(s25_void_batches_are_removed_and_own_operations_sealed_agai
   BOOST_TEST(replaced.removed.size() == 3u);
   BOOST_TEST_REQUIRE(replaced.resealed.size() == 2u);
   BOOST_TEST(replaced.resealed[0]->content.epoch == 2u);
-  const auto seen = machine(chosen, recovered).look();
+  const auto seen = machine(chosen, recovered).take_snapshot();
   BOOST_TEST(seen.own_tip == replaced.resealed[1]->tip());
   BOOST_TEST(!seen.lanes[0].forked);
   BOOST_TEST(seen.lanes[1].stored.seq == 0u);
@@ -566,7 +567,7 @@ BOOST_AUTO_TEST_CASE(s31_one_observer_cannot_fill_the_queue_of_a_voter) {
   subject voter(4);
   for (std::uint32_t i = 0; i < 30; ++i)
     voter.hear(8, forwarded_batch_of(8, operations_from(10 * i, 10)));
-  BOOST_TEST(voter.here->look().queued_operations == 20u);
+  BOOST_TEST(voter.here->take_snapshot().queued_operations == 20u);
 }
 
 BOOST_AUTO_TEST_CASE(s31_a_lane_has_one_forwarded_batch_of_a_node_at_a_time) {

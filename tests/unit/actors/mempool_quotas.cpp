@@ -252,7 +252,7 @@ BOOST_AUTO_TEST_CASE(an_account_with_a_backlog_does_not_fill_the_lane) {
 
   learn(node, usage_of(0, 0));
   node.wait(100);
-  BOOST_TEST(node.here->look().queued_operations == 0u);
+  BOOST_TEST(node.here->take_snapshot().queued_operations == 0u);
 }
 
 BOOST_AUTO_TEST_CASE(an_account_with_a_backlog_does_not_fill_a_forwarded_batch) {
@@ -280,7 +280,7 @@ BOOST_AUTO_TEST_CASE(what_a_voter_carries_cannot_close_its_lane) {
     node.hear(1, forwarded_batch_of(1, {carried}));
     BOOST_TEST((verdict_on(node, operation_of(2)) == admission::accepted));
     BOOST_TEST(batched(node, "node") == 0u);
-    BOOST_TEST(node.here->look().queued_operations == 0u);
+    BOOST_TEST(node.here->take_snapshot().queued_operations == 0u);
   }
 }
 

@@ -1,6 +1,6 @@
 // Large tables change in steps, while they are read and written. Three nodes must agree: one
 // that stores its blocks late, one that restarts after each block, and one that never executes.
-#include "contracts/builtin/mesh/misfits.hpp"
+#include "contracts/builtin/mesh/invalid_rows.hpp"
 #include "contracts/builtin/row_id.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/change_steps.hpp"
@@ -240,7 +240,7 @@ struct steps_fixture {
       step();
   }
   /// Such as "17 not_unique".
-  std::set<std::string> misfits() {
+  std::set<std::string> invalid_rows() {
     std::set<std::string> all;
     run("clerk", "hq", [&](transaction& tx) -> result<void, refusal> {
       TALLYMESH_TRY(const auto rows, tx.range("mesh.misfits", {proposal}, SIZE_MAX));
@@ -255,7 +255,7 @@ struct steps_fixture {
     const auto progress = row("mesh.progress", proposal);
     bool is_due = false;
     run("node", "hq", [&](transaction& tx) -> result<void, refusal> {
-      is_due = lifecycle::recheck_misfits(tx, progress).value().has_changed;
+      is_due = lifecycle::recheck_invalid_rows(tx, progress).value().has_changed;
       tx.rewind();
       return {};
     });
@@ -428,7 +428,7 @@ BOOST_AUTO_TEST_CASE(a_change_waits_for_duplicates_and_continues_when_they_are_r
 
   BOOST_TEST(state() == "activating");
   BOOST_TEST(
-      (misfits()
+      (invalid_rows()
        == texts{"-1 not_unique", "-2 not_unique", "10000 not_unique", "10001 not_unique"}));
   BOOST_TEST(!is_step_due());
   BOOST_TEST(put({{"group", 1L}, {"id", -3L}, {"serial", -7L}})
@@ -436,11 +436,11 @@ BOOST_AUTO_TEST_CASE(a_change_waits_for_duplicates_and_continues_when_they_are_r
   BOOST_TEST(remove(-1) == "done");
   BOOST_TEST(is_step_due());
   step();
-  BOOST_TEST((misfits() == texts{"-2 not_unique", "10001 not_unique"}));
+  BOOST_TEST((invalid_rows() == texts{"-2 not_unique", "10001 not_unique"}));
   BOOST_TEST(put({{"id", 10'001L}, {"serial", -8L}}) == "done");
   step();
   BOOST_TEST(state() == "accepted in_force");
-  BOOST_TEST(misfits().empty());
+  BOOST_TEST(invalid_rows().empty());
   finish_phase();
   check_indexes();
 }
@@ -455,7 +455,7 @@ BOOST_AUTO_TEST_CASE(votes_cancel_a_change_that_waits_for_rows_of_any_kind) {
       return { id = old.id, ballast = old.ballast, group = old.group, serial = old.serial }
     end })"));
   build_until_waiting();
-  BOOST_TEST((misfits() == texts{"10001 out_of_gas", "10002 out_of_gas"}));
+  BOOST_TEST((invalid_rows() == texts{"10001 out_of_gas", "10002 out_of_gas"}));
 
   for (const auto node : {"desk", "hq"})
     act("clerk", node, "reject", {{"proposal", proposal}});
@@ -468,7 +468,7 @@ BOOST_AUTO_TEST_CASE(votes_cancel_a_change_that_waits_for_rows_of_any_kind) {
 }
 
 BOOST_AUTO_TEST_CASE(a_change_waits_for_more_missing_references_than_one_step_checks) {
-  constexpr std::int64_t orphans = 5 * max_step_misfits;
+  constexpr std::int64_t orphans = 5 * max_step_invalid_rows;
   for (std::int64_t id = 0; id < 7; ++id)
     put({{"id", id}}, "shop.groups");
   for (std::int64_t id = 1; id <= orphans; ++id)
@@ -476,7 +476,7 @@ BOOST_AUTO_TEST_CASE(a_change_waits_for_more_missing_references_than_one_step_ch
   approve(
       shop(2, first_fields, R"(references = { { fields = {"group"}, table = "groups" } })"));
   build_until_waiting();
-  BOOST_TEST(std::ssize(misfits()) == orphans);
+  BOOST_TEST(std::ssize(invalid_rows()) == orphans);
 
   put({{"id", 7L}}, "shop.groups");
   while (phase() == "building" && is_step_due())

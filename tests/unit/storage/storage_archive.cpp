@@ -197,7 +197,7 @@ BOOST_AUTO_TEST_CASE(other_threads_do_not_wait_for_the_archive) {
   BOOST_TEST((!read && is_archived(read.error())));
 }
 
-BOOST_AUTO_TEST_CASE(the_stores_stay_level) {
+BOOST_AUTO_TEST_CASE(the_stores_stay_in_sync) {
   const auto used = [](const stores& each) {
     return each.chain->used_bytes() + each.batches->used_bytes();
   };

@@ -572,15 +572,16 @@ BOOST_AUTO_TEST_CASE(an_ordered_row_is_unreadable_before_it_is_erased) {
   check_reads();
 }
 
-BOOST_AUTO_TEST_CASE(mentions_are_found_by_their_subject_in_pages) {
+BOOST_AUTO_TEST_CASE(erasure_index_entries_are_found_by_their_subject_in_pages) {
   filled_ledger filled;
   auto next = filled.script.next({});
-  next.mentions = {{raw("b"), 1, 2}, {raw("a"), 0, 1}, {raw("b"), 0, 7}, {raw("c"), 0, 1}};
+  next.erasure_index_entries = {
+      {raw("b"), 1, 2}, {raw("a"), 0, 1}, {raw("b"), 0, 7}, {raw("c"), 0, 1}};
   require_ok(filled.store->append(std::span(&next, 1)));
-  const auto first = *filled.store->erasures.mentions_after({raw("b")}, 1);
+  const auto first = *filled.store->erasures.index_entries_after({raw("b")}, 1);
   BOOST_TEST_REQUIRE(first.size() == 1u);
   BOOST_TEST(first[0].seq == 7u);
-  const auto rest = *filled.store->erasures.mentions_after(first[0], 10);
+  const auto rest = *filled.store->erasures.index_entries_after(first[0], 10);
   BOOST_TEST_REQUIRE(rest.size() == 1u);
   BOOST_TEST(rest[0].lane == 1u);
 }

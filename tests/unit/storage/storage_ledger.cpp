@@ -189,7 +189,7 @@ BOOST_AUTO_TEST_CASE(rows_of_every_shape_come_back_from_a_large_block_in_any_ord
   for (const auto& each : stores)
     BOOST_REQUIRE(store->tables.history("a.t", raw(each.key), {}, 1)->entries.at(0).change.after
                   == raw(*each.after));
-  require_ok(store->look([&](const ledger_view& view) {
+  require_ok(store->with_view([&](const ledger_view& view) {
     for (std::size_t i = 0; i < 10'000; ++i) {
       const auto n = i * 7919 % 10'000; // also keys between and behind the stored ones
       const auto found = view.row("a.t", raw(std::to_string(n)))->row;
@@ -581,7 +581,7 @@ BOOST_AUTO_TEST_CASE(a_view_stays_as_it_was_while_blocks_are_appended) {
     }));
     return found;
   };
-  require_ok(store->look([&](const ledger_view& seen) {
+  require_ok(store->with_view([&](const ledger_view& seen) {
     std::thread([&] { require_ok(store->append({&second, 1})); }).join();
     BOOST_TEST(keys(seen) == "k1 k2 k2 k1 ");
     BOOST_TEST(seen.head()->height == 1u);
@@ -590,7 +590,7 @@ BOOST_AUTO_TEST_CASE(a_view_stays_as_it_was_while_blocks_are_appended) {
     BOOST_TEST(seen.execution_of(1)->changes.size() == first.result->changes.size());
     BOOST_TEST((seen.block(2).error().code == errc::not_found));
   }));
-  require_ok(store->look([&](const ledger_view& seen) {
+  require_ok(store->with_view([&](const ledger_view& seen) {
     BOOST_TEST(keys(seen) == "k1! k2 k3 k2 k3 ");
     BOOST_TEST(seen.head()->height == 2u);
   }));

@@ -201,7 +201,9 @@ private:
     auto& offset = fetched_[partition];
     for (; merger_->wants(partition) && offset < std::ssize(kafka_[partition]); ++offset) {
       const auto& [envelope, content] = kafka_[partition][offset];
-      merger_->look_back(partition, envelope, content, reader_of(kafka_[partition])).value();
+      merger_
+          ->search_earlier_records(partition, envelope, content, reader_of(kafka_[partition]))
+          .value();
       merger_->add(partition, envelope, content);
     }
     if (merger_->wants(partition)) merger_->reach_end(partition, offset);
@@ -522,7 +524,7 @@ struct one_partition {
       records_read_again += end - first;
       return reader_of(kafka)(first, end, visit);
     };
-    filter.look_back(read, received, content, read_again).value();
+    filter.search_earlier_records(read, received, content, read_again).value();
     kafka.push_back({received, content});
     return filter.judge(read, received, content);
   }

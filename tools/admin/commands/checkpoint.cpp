@@ -10,7 +10,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct checkpoint_options {
-  place where;
+  gateway_options where;
   bool now = false;
   std::uint64_t timeout_s = 3600;
 };

@@ -146,7 +146,7 @@ public:
   const recovery_plan& plan() const { return computed.plan; }
 
   /// Adds the warnings about a node of this host.
-  void look_at(const stopped_node& node) {
+  void examine_node(const stopped_node& node) {
     const auto& name = node.config().node;
     if (node.is_voter() && !plan().terms.next.find(node.config().self))
       about_nodes_.push_back("This node (" + name
@@ -314,7 +314,7 @@ result<exit_code> accept_recovery(const invocation& args, const recover_options&
   recovery_proposal proposed;
   TALLYMESH_CHECK(proposed.compute(options, mesh));
   for (const auto& node : nodes)
-    proposed.look_at(node);
+    proposed.examine_node(node);
   const auto& plan = proposed.plan();
   if (!args.json()) proposed.print();
   if (mesh.has_accepted(plan) && mesh.accepted_plans.back() != plan.block->id)

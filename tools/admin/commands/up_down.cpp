@@ -16,14 +16,14 @@ using std::chrono::milliseconds;
 
 struct process_options {
   std::string directory, node;
-  std::string mesh = place().mesh;
+  std::string mesh = gateway_options().mesh;
   std::uint64_t timeout_s = 30;
   bool force = false;
 };
 
 result<std::vector<gateway>> selected_gateways(const process_options& options,
                                                with_retired which) {
-  place where;
+  gateway_options where;
   where.is_about_nodes = true;
   where.mesh = options.directory.empty() ? options.mesh : options.directory;
   auto all = find_gateways(where, which);

@@ -38,7 +38,7 @@ void print_usage(const api::usage& usage) {
 } // namespace
 
 void add_usage(command& program) {
-  const auto where = std::make_shared<place>();
+  const auto where = std::make_shared<gateway_options>();
   auto& usage = program.subcommand("node").add(
       "usage",
       "Show which nodes and accounts use the mesh.\nRates are averages of about a minute. "

@@ -9,7 +9,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct webhook_options {
-  place where;
+  gateway_options where;
   std::string id, url, from;
   client::event_filter filter;
 };

@@ -7,7 +7,7 @@
 namespace tallymesh::tally::membership {
 
 struct change_options {
-  place where;
+  gateway_options where;
   std::string name, address, invitation, fingerprint, voter_set, budget;
   std::string tier; ///< empty: that of the hosted party with this name, or else level3
   bool observer = false, rekey = false, dry_run = false, no_start = false, force = false;

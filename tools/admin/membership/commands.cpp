@@ -718,7 +718,7 @@ void add_node(command& program) {
                           {"tally node display-name 'Head office' --node hq"});
   naming.optional_argument("TEXT", *display_name,
                            "Up to 64 characters, and no @; without it, the name is removed");
-  const auto own_node = std::make_shared<place>();
+  const auto own_node = std::make_shared<gateway_options>();
   own_node->declare(naming, true);
   naming.on_run([own_node, display_name](const invocation& args) {
     json::object arguments;

@@ -28,7 +28,7 @@ using change_list = std::vector<list_entry>;
 
 struct party_options {
   change_options change; ///< of the commands that vote
-  place where;           ///< of the others
+  gateway_options where; ///< of the others
   std::string file, list, name, tier, host, key_file, bytes_per_day, gas_per_second;
   std::vector<std::string> names;
   bool save = false;
@@ -285,13 +285,13 @@ void print_parties(const api::party_list& all, output_format format) {
   std::cout << "`tally party approve` shows what they would change.\n";
 }
 
-result<api::party_list> ask_for_parties(const place& where) {
+result<api::party_list> ask_for_parties(const gateway_options& where) {
   TALLYMESH_TRY(const auto gateways, answering_gateways(where, ""));
   return client::connection(gateways.front().target).parties();
 }
 
 /// The gateway at which the host's administrator acts for a hosted party.
-result<gateway> gateway_of_host(place where, const api::party_list& all,
+result<gateway> gateway_of_host(gateway_options where, const api::party_list& all,
                                 const std::string& name) {
   TALLYMESH_TRY(const auto* party, member_named(all, name));
   if (!party->host)
@@ -320,7 +320,7 @@ result<exit_code> limit_party(const party_options& options, const invocation& ar
 std::string admin_of(const std::string& party) { return first_account + ("@" + party); }
 
 /// The parties that nodes of the mesh directory host, and whose `admin` has no token there.
-result<std::vector<std::string>> parties_without_token(const place& where,
+result<std::vector<std::string>> parties_without_token(const gateway_options& where,
                                                        const api::party_list& all) {
   if (!where.url.empty())
     return make_error(errc::bad_config, "with --url, name the parties that get a token");

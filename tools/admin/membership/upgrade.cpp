@@ -110,7 +110,7 @@ void print_takeover(const json::array& checked, const std::vector<std::string>& 
               << this_release().newest << "\nUntil then, each node can go back.\n";
 }
 
-result<exit_code> check_upgrade(const place& where, const invocation& args) {
+result<exit_code> check_upgrade(const gateway_options& where, const invocation& args) {
   TALLYMESH_TRY(const auto answering, answering_gateways(where, {}));
   client::connection client(answering.front().target);
   TALLYMESH_TRY(const auto now, read_overview(client));

@@ -40,7 +40,7 @@ std::string last_error(const std::filesystem::path& directory) {
   return named == found.npos ? found : found.substr(named + 2);
 }
 
-void look_at_process(const shell_session& session, node_facts& out) {
+void inspect_process(const shell_session& session, node_facts& out) {
   if (session.directory.empty()) return;
   const auto directory = session.directory / out.name;
   std::error_code failed;
@@ -89,7 +89,7 @@ std::vector<node_facts> gather(shell_session& session) {
   gather_part(session, out, &node_facts::ledger);
   gather_part(session, out, &node_facts::links);
   for (auto& each : out)
-    if (!each.reachable) look_at_process(session, each);
+    if (!each.reachable) inspect_process(session, each);
   return out;
 }
 
@@ -149,7 +149,7 @@ public:
       std::optional<bytes> next;
       if (all_the_same(answers)) {
         if (answers[0]->count >= page_rows) next = answers[0]->last;
-      } else if (!look_closer(next, out)) {
+      } else if (!narrow_difference(next, out)) {
         return;
       }
       if (!next) return;
@@ -234,7 +234,7 @@ private:
     return true;
   }
   /// Compares row by row. False when finished.
-  bool look_closer(std::optional<bytes>& next, comparison_of_tables& out) {
+  bool narrow_difference(std::optional<bytes>& next, comparison_of_tables& out) {
     arguments_.rows = true;
     const auto answers = session_.client.ask_all<rows_report>(nodes_, to_map(arguments_));
     if (!are_good(answers, out)) return false;

@@ -57,13 +57,14 @@ result<void> add_progress(client::connection& client, json::value& details) {
 }
 
 /// The key of the row that has prevented the version; empty if the account may not read it.
-std::string misfit_key(const json::value& proposal) {
-  const auto& misfits = list_at(proposal, "misfits");
-  return misfits.empty() || waits_for_rows(proposal) ? text_at(proposal, "outcome_row")
-                                                     : text_at(misfits.front(), "row");
+std::string invalid_row_key(const json::value& proposal) {
+  const auto& invalid_rows = list_at(proposal, "misfits");
+  return invalid_rows.empty() || waits_for_rows(proposal)
+             ? text_at(proposal, "outcome_row")
+             : text_at(invalid_rows.front(), "row");
 }
 
-void print_misfits(const json::value& proposal) {
+void print_invalid_rows(const json::value& proposal) {
   std::vector<std::vector<cell>> lines;
   for (const auto& each : list_at(proposal, "misfits")) {
     const auto detail = text_at(each, "detail");
@@ -167,7 +168,7 @@ std::string outcome_text(const json::value& proposal) {
     }
   for (const auto* field : {"outcome_node", "outcome_table"})
     if (const auto part = text_at(proposal, field); !part.empty()) text += " " + part;
-  if (const auto row = misfit_key(proposal); !row.empty()) text += " row " + row;
+  if (const auto row = invalid_row_key(proposal); !row.empty()) text += " row " + row;
   if (const auto cause = text_at(proposal, "outcome_cause"); !cause.empty()) {
     const auto detail = text_at(proposal, "outcome_detail");
     text += " " + cause + (detail.empty() ? "" : " (" + detail + ")");
@@ -185,7 +186,7 @@ std::string state_text(const json::value& proposal) {
 
 void print_next_steps(const json::value& proposal) {
   const auto id = printable(text_at(proposal, "id"));
-  if (waits_for_rows(proposal)) print_misfits(proposal);
+  if (waits_for_rows(proposal)) print_invalid_rows(proposal);
   if (runs_steps(proposal) || member(proposal, "waits_for") != nullptr)
     std::cout << "next: tally contract status " << id << " --follow\n";
   if (text_at(proposal, "state") == "activating")
@@ -196,7 +197,7 @@ void print_next_steps(const json::value& proposal) {
     return;
   std::cout << "next: correct the rows or the contract, and propose it again; the old version "
                "has all its data\n";
-  if (!text_at(proposal, "outcome_table").empty() && misfit_key(proposal).empty())
+  if (!text_at(proposal, "outcome_table").empty() && invalid_row_key(proposal).empty())
     std::cout << "      only accounts that may read a row see its key here\n";
 }
 

@@ -40,10 +40,10 @@ result<void> add_steps(client::connection& client, json::value& proposal) {
     proposal.as_object()["progress"] = std::move(*progress);
   }
   if (text_at(proposal, "outcome_table").empty() && !waits_for_rows(proposal)) return {};
-  constexpr std::size_t max_misfits = 100;
-  TALLYMESH_TRY(const auto misfits,
-                list_table(client, "mesh.misfits", {{"proposal", id}}, max_misfits));
-  proposal.as_object()["misfits"] = json::array(misfits.begin(), misfits.end());
+  constexpr std::size_t max_invalid_rows = 100;
+  TALLYMESH_TRY(const auto invalid_rows,
+                list_table(client, "mesh.misfits", {{"proposal", id}}, max_invalid_rows));
+  proposal.as_object()["misfits"] = json::array(invalid_rows.begin(), invalid_rows.end());
   return {};
 }
 

@@ -102,10 +102,10 @@ result<std::string> read_epochs(client::connection& client) {
   return make_error(errc::too_large, client.target().url() + " reports too many epochs");
 }
 
-result<std::vector<gateway>> answering_gateways(const place& where,
+result<std::vector<gateway>> answering_gateways(const gateway_options& where,
                                                 const std::string& subject) {
   std::vector<gateway> all(1), out;
-  if (where.node.empty() && where.token.empty() && where.account == place().account) {
+  if (where.node.empty() && where.token.empty() && where.account == gateway_options().account) {
     TALLYMESH_TRY(all, find_gateways(where));
   } else {
     TALLYMESH_TRY(all[0], find_gateway(where));
@@ -127,7 +127,7 @@ result<std::vector<gateway>> answering_gateways(const place& where,
   return out;
 }
 
-result<overview> find_overview(const place& where) {
+result<overview> find_overview(const gateway_options& where) {
   TALLYMESH_TRY(const auto gateways, answering_gateways(where, ""));
   client::connection client(gateways.front().target);
   return read_overview(client);
@@ -153,8 +153,8 @@ json::value tolerance_json(std::int64_t voters, std::int64_t alive) {
 
 /// Returns the fingerprint of the voter set; empty if there is no genesis file to start from.
 /// Errors: those of read_handovers; conflict.
-static result<std::string> verify_epochs(const place& where, client::connection& client,
-                                         const overview& now) {
+static result<std::string> verify_epochs(const gateway_options& where,
+                                         client::connection& client, const overview& now) {
   const auto genesis =
       configs::load_genesis(std::filesystem::path(where.mesh) / "genesis.toml");
   if (!genesis || genesis->chain.hex() != now.answer.chain) return std::string();
@@ -209,7 +209,7 @@ static void print_members(const overview& now) {
   print_table(std::cout, columns, lines);
 }
 
-result<exit_code> list_nodes(const place& where, const invocation& args) {
+result<exit_code> list_nodes(const gateway_options& where, const invocation& args) {
   TALLYMESH_TRY(const auto gateways, answering_gateways(where, ""));
   client::connection client(gateways.front().target);
   TALLYMESH_TRY(const auto now, read_overview(client));

@@ -40,15 +40,16 @@ result<std::string> read_epochs(client::connection& client);
 
 /// The gateways that answer: voters first, and `subject` last among them. Only one with --node
 /// or --url.
-result<std::vector<gateway>> answering_gateways(const place& where, const std::string& subject);
+result<std::vector<gateway>> answering_gateways(const gateway_options& where,
+                                                const std::string& subject);
 
 /// The overview of the first of `answering_gateways`.
-result<overview> find_overview(const place& where);
+result<overview> find_overview(const gateway_options& where);
 
 /// "4 voters (n), 1 may be faulty (f), quorum 3; 4 alive, 1 more may fail"
 std::string tolerance_text(std::int64_t voters, std::int64_t alive);
 json::value tolerance_json(std::int64_t voters, std::int64_t alive);
 
-result<exit_code> list_nodes(const place& where, const invocation& args);
+result<exit_code> list_nodes(const gateway_options& where, const invocation& args);
 
 } // namespace tallymesh::tally::membership

@@ -9,7 +9,7 @@ namespace tallymesh::faults {
 namespace sim = simulation;
 using std::chrono::microseconds;
 
-constexpr std::int64_t look_every_us = 50'000;
+constexpr std::int64_t poll_interval_us = 50'000;
 constexpr std::int64_t slow_commit_us = 600'000;
 constexpr duration restarted_after{300'000};
 /// Views or blocks in the memory of a node. A few hundred are normal after a long partition.
@@ -41,9 +41,9 @@ void director::begin(sim::stage& stage) {
   for (const auto& each : script_.statements)
     if (each.type == statement::kind::load) plan_load(each.puts);
   stage.at(script_.heal.count(), [this] { before_healing(); });
-  stage.at(look_every_us, [this] { poll_clients(); });
+  stage.at(poll_interval_us, [this] { poll_clients(); });
   if (script_.expects(check::bounded_memory))
-    stage.at(look_every_us, [this] { check_memory(); });
+    stage.at(poll_interval_us, [this] { check_memory(); });
 }
 
 void director::carry_out(const timed_act& scheduled) {
@@ -270,14 +270,14 @@ void director::restore(const act& action, const nodes& targets) {
 void director::crash_at(const act& action, const nodes& targets) {
   const auto nth = static_cast<int>(action.count);
   for (const auto target : targets)
-    switch (action.moment) {
-    case crash_moment::before_persist:
-    case crash_moment::after_persist:
-      stage_->crash_at_persist(target, nth, action.moment == crash_moment::before_persist);
+    switch (action.crashes_at) {
+    case crash_point::before_persist:
+    case crash_point::after_persist:
+      stage_->crash_at_persist(target, nth, action.crashes_at == crash_point::before_persist);
       break;
-    case crash_moment::before_send:
-    case crash_moment::after_send:
-      stage_->crash_at_send(target, nth, action.moment == crash_moment::before_send);
+    case crash_point::before_send:
+    case crash_point::after_send:
+      stage_->crash_at_send(target, nth, action.crashes_at == crash_point::before_send);
     }
   later(action.lasting, [this, targets] {
     for (const auto target : targets)
@@ -313,7 +313,7 @@ void director::check_expectation(const expectation& expected) {
   const auto why = why_not(expected);
   if (why.empty() || stage_->over()) return;
   if (stage_->now_us() < expected.since_us + expected.within_us)
-    return stage_->at(stage_->now_us() + look_every_us,
+    return stage_->at(stage_->now_us() + poll_interval_us,
                       [this, expected] { check_expectation(expected); });
   stage_->report(-1,
                  std::string(to_string(expected.kind)) + " within "
@@ -423,20 +423,20 @@ void director::poll_clients() {
     }
     return false;
   });
-  stage_->at(stage_->now_us() + look_every_us, [this] { poll_clients(); });
+  stage_->at(stage_->now_us() + poll_interval_us, [this] { poll_clients(); });
 }
 
 void director::check_memory() {
   if (stage_->over()) return;
   for (std::uint16_t i = 0; i < script_.nodes; ++i) {
     if (!stage_->honest(i) || !stage_->running(i)) continue;
-    const auto now = stage_->look(i);
+    const auto now = stage_->take_snapshot(i);
     if (now.views_held > max_held || now.blocks_held > max_held)
       stage_->report(i, "bounded_memory",
                      "holds " + std::to_string(now.views_held) + " views and "
                          + std::to_string(now.blocks_held) + " blocks");
   }
-  stage_->at(stage_->now_us() + look_every_us, [this] { check_memory(); });
+  stage_->at(stage_->now_us() + poll_interval_us, [this] { check_memory(); });
 }
 
 void director::finish(sim::stage& stage) {

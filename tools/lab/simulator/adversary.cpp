@@ -4,7 +4,7 @@
 
 namespace tallymesh::simulation {
 
-adversary::adversary(surroundings home, random_source chance)
+adversary::adversary(adversary_environment home, random_source chance)
     : home_(std::move(home)), chance_(chance), malice_(mix(chance.next())) {
   const auto& base = home_.base;
   by_digest_[base->id] = base;

@@ -23,7 +23,7 @@
 namespace tallymesh::simulation {
 
 /// What the adversary needs from its environment.
-struct surroundings {
+struct adversary_environment {
   validator_set nodes;
   std::uint16_t all_nodes = 0; ///< with those that do not vote
   block_ptr base;              ///< genesis, or the block that closed the last epoch
@@ -40,7 +40,7 @@ struct surroundings {
 
 class adversary {
 public:
-  adversary(surroundings home, random_source chance);
+  adversary(adversary_environment home, random_source chance);
 
   /// `strategies` as bits of simulation::strategy.
   void enlist(node_index node, std::uint32_t strategies, credentials keys);
@@ -144,7 +144,7 @@ private:
   void send_some(node_index self, const wire_message& content, std::uint64_t share);
   digest random_digest();
 
-  surroundings home_;
+  adversary_environment home_;
   random_source chance_;
   /// For attacks that were added later, and for strategies beyond `all`. So they do not change
   /// the other random numbers of a seed.

@@ -9,11 +9,11 @@ world::era::era(world& home, const model_disk& at)
       checks(home.options_, voters.validators(home.domain_.chain),
              quick_credentials(0, {}, voters, home.domain_.chain), epoch_ms, at.ledger().back(),
              home.size_),
-      enemy(home.surroundings_of_adversary(at),
+      enemy(home.environment_of_adversary(at),
             random_source(mix(home.seed() ^ 0x6576696C) + voters.epoch - home.domain_.epoch)) {}
 
-surroundings world::surroundings_of_adversary(const model_disk& at) {
-  surroundings hooks;
+adversary_environment world::environment_of_adversary(const model_disk& at) {
+  adversary_environment hooks;
   hooks.nodes = at.voters().validators(domain_.chain);
   hooks.all_nodes = size_;
   hooks.base = at.ledger().back().block;

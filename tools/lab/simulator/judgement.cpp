@@ -6,7 +6,7 @@
 
 namespace tallymesh::simulation {
 
-constexpr std::int64_t look_every_us = 100'000;
+constexpr std::int64_t poll_interval_us = 100'000;
 constexpr std::int64_t deadline_us = 900'000'000; ///< for all to be final, after healing
 /// With a forked lane, nodes may repeat `have` after 4 s and evidence after another 4 s.
 constexpr std::int64_t settle_with_fork_us = 9'000'000;
@@ -41,7 +41,7 @@ void world::judge() {
   if (late || now_us_ - heal_us_ > deadline_us)
     return checker_.report(-1, problem.empty() ? "quiet when idle" : "all final after healing",
                            problem.empty() ? why_not_quiet() : problem);
-  after(look_every_us, [this] { judge(); });
+  after(poll_interval_us, [this] { judge(); });
 }
 
 std::string world::why_not_settled() {
@@ -62,7 +62,8 @@ std::string world::why_not_settled() {
            + std::to_string(lowest->disk().ledger().size() - 1) + ", n"
            + std::to_string(highest->node()) + " at h"
            + std::to_string(highest->disk().ledger().size() - 1) + "; n"
-           + std::to_string(lowest->node()) + " waits for: " + lowest->look().waiting_for;
+           + std::to_string(lowest->node())
+           + " waits for: " + lowest->take_snapshot().waiting_for;
   // All nodes have the same blocks now.
   for (const auto& each : processes_) {
     std::string missing;
@@ -78,7 +79,7 @@ bool world::all_final(const process& process, std::string* missing) {
       if (!process.disk().executed(id)) {
         *missing = "operation " + id.hex().substr(0, 8) + " " + where + " n"
                    + std::to_string(process.node())
-                   + " is not final; it waits for: " + process.look().waiting_for;
+                   + " is not final; it waits for: " + process.take_snapshot().waiting_for;
         return false;
       }
     return true;

@@ -121,7 +121,7 @@ void process::crash() {
 }
 
 std::string process::why_not_quiet(std::int64_t now_us, std::int64_t for_us) const {
-  const auto state = look();
+  const auto state = take_snapshot();
   if (state.pending) return "is pending: " + state.waiting_for;
   if (const auto& tip = disk_.ledger().back(); tip.block->content.height > 0 && !has_left()) {
     const auto& head = state.head; // S37.5
@@ -133,7 +133,8 @@ std::string process::why_not_quiet(std::int64_t now_us, std::int64_t for_us) con
         return "has a head with a false signature";
   }
   // Operations in the queue may be final already: another node had them, too.
-  if (lanes_->look().queued_operations > 0) return "has operations that wait for a batch";
+  if (lanes_->take_snapshot().queued_operations > 0)
+    return "has operations that wait for a batch";
   if (!tickets_.empty()) return "has not answered a client";
   if (!reads_.empty() && !has_left()) return "has not ended a read";
   // A budget is refilled by the time of blocks, which can be 30 s ahead.
@@ -364,7 +365,7 @@ void process::receive(node_index sender, const packet_ptr& packet, std::uint32_t
 void process::happen(agreement_event event) {
   home_.note(this, [&] { return describe_event(event); });
   home_.fold(id_ << 8 | event.index());
-  const auto now = [this] { return look(); };
+  const auto now = [this] { return take_snapshot(); };
   if (honest_ && !agreement_settings_.retired) checks().note_event(node_, event, now);
   auto effects = agreement_->handle({clock(), std::move(event)});
   if (honest_) checks().resolved(node_, effects, now);

@@ -82,11 +82,11 @@ public:
   void lose_vote_log();
   /// The last epoch in which it has stored a vote; 0 if there is none.
   std::uint32_t voted_epoch() const { return voted_epoch_; }
-  consensus::snapshot look() const { return agreement_->look(); }
+  consensus::snapshot take_snapshot() const { return agreement_->take_snapshot(); }
   std::optional<node_index> source() const { return agreement_->source(); }
   /// True if a lane has a known fork above the final cut.
   bool knows_fork() const {
-    return std::ranges::any_of(lanes_->look().lanes, &mempool::lane_snapshot::forked);
+    return std::ranges::any_of(lanes_->take_snapshot().lanes, &mempool::lane_snapshot::forked);
   }
   /// Why the node is not idle, as the end of a sentence. Empty if it has no work and did
   /// nothing for `for_us`. Only while it runs.

@@ -120,7 +120,7 @@ std::optional<node_index> stage::leader() const {
   view_number highest = 0;
   for (const auto& each : home_.processes_) {
     if (!each->running() || !each->honest()) continue;
-    const auto now = each->look();
+    const auto now = each->take_snapshot();
     if (!found || now.frontier > highest) found = now.leader, highest = now.frontier;
   }
   return found;

@@ -73,7 +73,9 @@ public:
   const model_disk& disk(node_index node) const { return first(node)->disk(); }
   std::uint64_t life(node_index node) const { return first(node)->life(); }
   // Only while it runs.
-  consensus::snapshot look(node_index node) const { return first(node)->look(); }
+  consensus::snapshot take_snapshot(node_index node) const {
+    return first(node)->take_snapshot();
+  }
   std::string why_not_quiet(node_index node) const {
     return first(node)->why_not_quiet(now_us(), settle_us);
   }

@@ -95,17 +95,17 @@ std::size_t witness::forged_lately(const mempool::received& event, std::int64_t 
   auto& lately = forged_ms_[event.sender];
   std::erase_if(lately, [&](auto at_ms) { return now_ms - at_ms >= forgery_window_ms; });
   const auto before = lately.size();
-  const auto look_at = [&](const signed_item& each) {
+  const auto examine_item = [&](const signed_item& each) {
     if (!keys_.check(each)) lately.push_back(now_ms);
   };
   if (const auto* announced = std::get_if<batch_message>(&event.message))
-    look_at(announced->batch->as_item());
+    examine_item(announced->batch->as_item());
   if (const auto* answer = std::get_if<fetched_batches>(&event.message))
     for (const auto& each : answer->batches)
-      look_at(each->as_item());
+      examine_item(each->as_item());
   if (const auto* proof = std::get_if<fork_evidence>(&event.message)) {
-    look_at(proof->fork.first);
-    look_at(proof->fork.second);
+    examine_item(proof->fork.first);
+    examine_item(proof->fork.second);
   }
   return before;
 }

@@ -134,7 +134,7 @@ private:
 
   // epochs (epochs.cpp)
   era& era_of(std::uint32_t epoch) { return eras_[epoch - domain_.epoch]; }
-  surroundings surroundings_of_adversary(const model_disk& at);
+  adversary_environment environment_of_adversary(const model_disk& at);
   void begin_era(const model_disk& at);
   const model_disk& longest_ledger() const;
   bool is_faulty(node_index node) const {

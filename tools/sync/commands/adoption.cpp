@@ -453,7 +453,7 @@ private:
 };
 
 /// Why the chain would refuse the row; empty if it would not.
-std::string misfit_of(const table_binding& binding, const row_image& row) {
+std::string why_invalid(const table_binding& binding, const row_image& row) {
   constexpr std::size_t operation_overhead_bytes = 512, ciphertext_bytes = 112;
   if (!row.problem.empty() && row.unreadable.empty()) return row.problem; // of its key
   if (!row.problem.empty()) return row.problem + " (--as-text or --except can help)";
@@ -470,8 +470,8 @@ std::string misfit_of(const table_binding& binding, const row_image& row) {
 }
 
 /// The key and the cause can quote values, so neither is shown if one of those is a secret.
-std::string misfit_text(const table_binding& binding, const row_image& row,
-                        const std::string& row_json, const std::string& why) {
+std::string invalid_row_text(const table_binding& binding, const row_image& row,
+                             const std::string& row_json, const std::string& why) {
   const auto key = row.key.empty() ? "" : key_text(*binding.declared, row.key);
   const auto cells = parse_exactly(row_json);
   const auto is_secret = [&](const std::string& field) {
@@ -514,7 +514,7 @@ void note_personal_data(const table_binding& binding, const row_image& row,
 /// Reads all rows, to name those that the first load would refuse, and the columns with
 /// secrets.
 result<void> check_rows(const table_binding& binding, local_database& local,
-                        std::vector<std::string>& misfits, findings& found) {
+                        std::vector<std::string>& invalid_rows, findings& found) {
   constexpr std::uint64_t max_named = 3, sampled_rows = 10'000;
   const auto& table = binding.settings.local;
   auto& rows = found.rows[table];
@@ -529,13 +529,13 @@ result<void> check_rows(const table_binding& binding, local_database& local,
         const auto row = binding.read(text);
         if (rows <= sampled_rows) note_secrets(binding, row, secrets);
         if (rows <= sampled_rows) note_personal_data(binding, row, unmarked);
-        auto why = misfit_of(binding, row);
+        auto why = why_invalid(binding, row);
         if (why.empty() && binding.rules.has_declared_key && !keys.insert(row.key.hex).second)
           why = "another row has the same key; both would be refused";
         if (why.empty() && !binding.declared->encrypted.empty())
           large += 2 * encode(row.values).size() > limits::max_operation_bytes ? 1 : 0;
         if (!why.empty() && ++refused <= max_named)
-          misfits.push_back(table + ", " + misfit_text(binding, row, text, why));
+          invalid_rows.push_back(table + ", " + invalid_row_text(binding, row, text, why));
       }));
   for (const auto& [column, content] : secrets)
     found.notes.push_back(exposure_text(content) + ": " + table + "." + column);
@@ -543,7 +543,8 @@ result<void> check_rows(const table_binding& binding, local_database& local,
     found.notes.push_back(table + "." + column + " seems to have " + content
                           + ", and cannot be anonymised unless --personal names it");
   if (refused > max_named)
-    misfits.push_back(table + ": " + counted(refused - max_named, "more row", "more rows"));
+    invalid_rows.push_back(table + ": "
+                           + counted(refused - max_named, "more row", "more rows"));
   if (large > 0)
     found.notes.push_back(
         table + ": " + counted(large, "row has", "rows have")
@@ -705,11 +706,11 @@ outcome adopt(adopt_options options, const invocation& args) {
   TALLYMESH_CHECK(options.allowed.plan_with(file, both, found));
   if (needs_triggers(options, both.planned, with_triggers))
     return adopt(std::move(with_triggers), args);
-  std::vector<std::string> misfits;
+  std::vector<std::string> invalid_rows;
   for (const auto& binding : both.planned.tables)
     if (!file.kafka && binding.contract->name == options.contract
         && binding.table.read_grant.empty()) {
-      TALLYMESH_CHECK(check_rows(binding, both.local, misfits, found));
+      TALLYMESH_CHECK(check_rows(binding, both.local, invalid_rows, found));
     }
   if (file.kafka) {
     append(found.notes, both.local.topics().notes());
@@ -734,12 +735,13 @@ outcome adopt(adopt_options options, const invocation& args) {
         "no event shows whether this has happened. If you have ruled it out, or accept it, add "
         "--trust-producer; `verify` finds such values");
   }
-  if (!misfits.empty())
-    misfits.emplace_back(options.allows_refused_rows
-                             ? "these rows will be refused"
-                             : "these rows would be refused; to share the others nevertheless, "
-                               "add --allow-refused-rows");
-  append(options.allows_refused_rows ? found.notes : found.decisions, misfits);
+  if (!invalid_rows.empty())
+    invalid_rows.emplace_back(
+        options.allows_refused_rows
+            ? "these rows will be refused"
+            : "these rows would be refused; to share the others nevertheless, "
+              "add --allow-refused-rows");
+  append(options.allows_refused_rows ? found.notes : found.decisions, invalid_rows);
   if (found.decisions.empty()) {
     TALLYMESH_CHECK(write_contract(path, source, found));
     TALLYMESH_CHECK(options.write(both, found));

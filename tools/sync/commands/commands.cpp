@@ -383,7 +383,7 @@ void add_run(command& parent) {
                   TALLYMESH_CHECK(run_continuously(file));
                   return exit_code::ok;
                 })
-      .flag("--once", *once, "End when both sides are level, and show the status");
+      .flag("--once", *once, "End when both sides are in sync, and show the status");
 }
 
 void add_status(command& parent) {
@@ -960,7 +960,7 @@ outcome remove(const settings& file, const remove_options& options, const invoca
   // The report of a copy's original must stay.
   auto node = connect_gateway(file);
   const auto check = node ? origin_check::open(file, local, *node) : node.error();
-  const bool has_report = check && check->look();
+  const bool has_report = check && check->verify_origin();
   TALLYMESH_TRY(auto state, local.state());
   if (file.reads_log()
       && !state.is_set_up()) { // its slot can have outlived the file of the state

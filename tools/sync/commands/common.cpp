@@ -48,7 +48,7 @@ result<examined> examined::open_ready(const settings& file) {
 result<void> examined::make_plan(const settings& file) {
   TALLYMESH_TRY(planned, survey_and_plan(file, local, chain, assumed));
   TALLYMESH_TRY(const auto check, origin_check::open(file, local, chain.node));
-  auto is_original = check.look();
+  auto is_original = check.verify_origin();
   if (is_original) is_original = check_log_is_original(file, planned, local, chain);
   if (!is_original && is_original.error().code != errc::bad_config) return is_original.error();
   if (!is_original)

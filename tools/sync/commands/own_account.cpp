@@ -64,8 +64,8 @@ needed_scopes(const settings& file, chain_view& chain, std::span<const table_bin
 
 } // namespace
 
-result<void> own_account::prepare(const place& administrator, const std::string& new_name,
-                                  chain_view& chain) {
+result<void> own_account::prepare(const gateway_options& administrator,
+                                  const std::string& new_name, chain_view& chain) {
   administrator_.reset();
   const auto at = find_gateway(administrator);
   if (!at || (new_name.empty() && chain.self.admin)) return {};

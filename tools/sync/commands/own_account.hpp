@@ -13,7 +13,7 @@ public:
   /// Does nothing unless `administrator` is one of the node at which `chain` acts. Otherwise,
   /// `chain` then plans for the account that the file will have. Nothing changes on the chain.
   /// `new_name`: what to name the account after; empty if the file has one already.
-  result<void> prepare(const place& administrator, const std::string& new_name,
+  result<void> prepare(const gateway_options& administrator, const std::string& new_name,
                        chain_view& chain);
 
   /// Adds the account or grants the missing scopes, puts a new token into `file`, and registers

@@ -33,7 +33,7 @@ using steady = std::chrono::steady_clock;
 constexpr auto poll_interval = 200ms;
 
 struct switch_options {
-  place administrator;
+  gateway_options administrator;
   std::string successor, capture;
   bool allows_triggers = false, is_confirmed = false;
 };
@@ -92,7 +92,7 @@ struct rehearsal {
     TALLYMESH_CHECK(made.both.chain.refresh());
     auto administrator = options.administrator;
     if (administrator.node.empty()) administrator.node = file.mesh.node;
-    if (administrator.mesh == place().mesh) administrator.mesh = file.mesh.mesh;
+    if (administrator.mesh == gateway_options().mesh) administrator.mesh = file.mesh.mesh;
     TALLYMESH_CHECK(made.account.prepare(administrator, {}, made.both.chain));
     TALLYMESH_TRY(made.obstacles, plan_with_triggers(file, made.both, options.allows_triggers));
     for (const auto& grant : made.both.planned.grants)

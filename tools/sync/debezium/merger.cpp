@@ -102,11 +102,12 @@ void merger::recall(std::size_t partition, const record& received, const event& 
     remember_truncate(tables_[state.table], decoded.position);
 }
 
-result<void> merger::look_back(std::size_t partition, const record& received,
-                               const event& decoded, const change_reader& read_changes) {
+result<void> merger::search_earlier_records(std::size_t partition, const record& received,
+                                            const event& decoded,
+                                            const change_reader& read_changes) {
   auto& state = partitions_[partition];
   if (state.table == markers || received.offset < state.read.next_offset) return {};
-  return state.repeats.look_back(state.read, received, decoded, read_changes);
+  return state.repeats.search_earlier_records(state.read, received, decoded, read_changes);
 }
 
 void merger::add(std::size_t partition, const record& received, event decoded) {

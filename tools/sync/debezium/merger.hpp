@@ -65,8 +65,8 @@ public:
   /// K2: before the first `add`, the records that precede the start of a table's partition.
   void recall(std::size_t partition, const record& received, const event& decoded);
   /// K2: before each `add`. Errors: those of `read_changes`.
-  result<void> look_back(std::size_t partition, const record& received, const event& decoded,
-                         const change_reader& read_changes);
+  result<void> search_earlier_records(std::size_t partition, const record& received,
+                                      const event& decoded, const change_reader& read_changes);
   void add(std::size_t partition, const record& received, event decoded);
   /// The partition has no further record now.
   void reach_end(std::size_t partition, std::int64_t offset);

@@ -117,8 +117,9 @@ void repeat_filter::recall(const partition_progress& read, const record& receive
 /// last search. Otherwise we go back page by page. We stop where the partition goes from a
 /// lower position to a higher one without this change, because the original would be there. If
 /// it is not found, the change is in doubt, and we search no more until a new one has come.
-result<void> repeat_filter::look_back(const partition_progress& read, const record& received,
-                                      const event& content, const change_reader& read_changes) {
+result<void> repeat_filter::search_earlier_records(const partition_progress& read,
+                                                   const record& received, const event& content,
+                                                   const change_reader& read_changes) {
   constexpr std::int64_t max_page_records = 10'000, max_searched_records = 10'000'000;
   if (!content.is_in_log() || content.type == event_kind::truncate || content.is_untested()
       || read.is_rewound || !is_passed(read, content))

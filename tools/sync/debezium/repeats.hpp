@@ -61,8 +61,8 @@ public:
   void recall(const partition_progress& read, const record& received, const event& content);
   /// Before `judge`: if only Kafka can prove that the record is a repeat, this searches there.
   /// Errors: those of `read_changes`.
-  result<void> look_back(const partition_progress& read, const record& received,
-                         const event& content, const change_reader& read_changes);
+  result<void> search_earlier_records(const partition_progress& read, const record& received,
+                                      const event& content, const change_reader& read_changes);
   /// Moves `read` past the record. The repeat of a TRUNCATE can be in another partition, so
   /// that is for the caller to judge.
   novelty judge(partition_progress& read, const record& received, const event& content);
@@ -109,7 +109,7 @@ private:
   bool is_place_new_ = false;   ///< the same is known of the place of the last change
 
   std::optional<std::uint64_t> deleted_key_; ///< of the last delete, unless Kafka had lost it
-  /// The changes that `look_back` has read last, and the offset after them.
+  /// The changes that `search_earlier_records` has read last, and the offset after them.
   std::unordered_set<std::uint64_t> looked_up_;
   std::int64_t looked_up_end_ = 0;
 };

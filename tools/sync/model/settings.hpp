@@ -71,7 +71,7 @@ struct settings {
   std::string path;                   ///< for messages
   std::string name;                   ///< in reports to the gateway
   std::uint64_t max_lag_seconds = 60; ///< `status` fails if a change has waited longer
-  place mesh;
+  gateway_options mesh;
   std::filesystem::path token_file, password_file;
   std::string connection;
   capture_method capture = capture_method::triggers;

@@ -214,7 +214,7 @@ public:
           break;
         TALLYMESH_CHECK(take(stored));
       }
-      TALLYMESH_CHECK(look_for_discarded_insert());
+      TALLYMESH_CHECK(find_discarded_insert());
       TALLYMESH_CHECK(purge_finished(key));
     }
     TALLYMESH_CHECK(local_.execute("forget_finished_calls", {{"height", row_.height}}));
@@ -311,7 +311,7 @@ private:
 
   /// R1.5. The application can have inserted a row of its own under this key, and a person can
   /// have discarded that entry. The local row is then not the erased one, and must stay.
-  result<void> look_for_discarded_insert() {
+  result<void> find_discarded_insert() {
     if (row_.last_entry > 0 || row_.stage != erasure_stage::open || !row_.is_whole()) return {};
     TALLYMESH_TRY(const bool is_inserted,
                   local_.exists("has_insert_discarded_since",

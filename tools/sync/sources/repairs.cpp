@@ -716,7 +716,7 @@ result<void> repair_rows(const plan& planned, local_database& local, chain_view&
                          const change_source::repair_point& point,
                          const load_progress& progress) {
   repair_job job{planned, local, chain, held, log, sender, progress, point.time_ms};
-  TALLYMESH_CHECK(sender.look_at_held_rows());
+  TALLYMESH_CHECK(sender.refresh_held_rows());
   TALLYMESH_TRY(job.height, head_height(chain.node, true));
   TALLYMESH_CHECK(merge_groups_of_whole_tables(job));
   TALLYMESH_TRY(const auto before, held.read_header());

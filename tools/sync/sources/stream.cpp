@@ -48,7 +48,7 @@ public:
     return when_open([&]() -> result<bool> {
       TALLYMESH_TRY(const bool has_more, log_->has_unsent(position, sender_->is_drained()));
       if (has_more) return true;
-      TALLYMESH_CHECK(look_for_repairs());
+      TALLYMESH_CHECK(poll_repairs());
       return needs_repair();
     });
   }
@@ -59,7 +59,7 @@ public:
     if (maintain_) TALLYMESH_CHECK(maintain_());
     return when_open([&]() -> result<void> {
       TALLYMESH_CHECK(log_->maintain());
-      return look_for_repairs();
+      return poll_repairs();
     });
   }
 
@@ -89,12 +89,12 @@ private:
     last_operation_ = steady::now();
     sender_.emplace(plan_, local_, chain_, held_, *log_, options_, progress_);
     TALLYMESH_CHECK(sender_->open());
-    return look_for_repairs();
+    return poll_repairs();
   }
 
   /// Also reads what people and comparisons have asked for.
-  result<void> look_for_repairs() {
-    TALLYMESH_CHECK(sender_->look_at_held_rows());
+  result<void> poll_repairs() {
+    TALLYMESH_CHECK(sender_->refresh_held_rows());
     TALLYMESH_TRY(has_due_groups_, has_due_groups(plan_, local_));
     return {};
   }
@@ -130,7 +130,7 @@ private:
     if (needs_repair() && steady::now() > last_operation_ + std::chrono::seconds(60))
       return make_error(errc::unavailable, delay);
     if (!delay.empty()) end.delay = delay;
-    if (sender_->take_wish_for_repair()) TALLYMESH_CHECK(look_for_repairs());
+    if (sender_->take_wish_for_repair()) TALLYMESH_CHECK(poll_repairs());
 
     TALLYMESH_CHECK(prepare_repair());
     if (!point_ || !sender_->is_drained()) return end;

@@ -79,7 +79,7 @@ result<void> stream_sender::open() {
   TALLYMESH_TRY(const auto state, local_.state());
   machine_.emplace(limits, known_start.is_in_transaction ? position_.open_id : "",
                    state.sender_brake);
-  return look_at_held_rows();
+  return refresh_held_rows();
 }
 
 /// Rows are staged, and the chain does not have their operation. But it can still be on its way
@@ -99,7 +99,7 @@ result<void> stream_sender::drop_staged_rows_for_good() {
   return held_.drop_staged();
 }
 
-result<void> stream_sender::look_at_held_rows() {
+result<void> stream_sender::refresh_held_rows() {
   if (has_staged_) return {};
   TALLYMESH_TRY(has_held_rows_, held_.has_rows());
   if (!lines_.empty()) return {};

@@ -61,7 +61,7 @@ public:
   /// Whether it has begun to hold rows since the last call. A repair can be due at once.
   bool take_wish_for_repair() { return std::exchange(wishes_repair_, false); }
   /// After others have written to the held rows.
-  result<void> look_at_held_rows();
+  result<void> refresh_held_rows();
   /// After a repair, which can have moved erased rows. The sender must be drained.
   result<void> watch_erasures_anew();
   /// See source::follow.

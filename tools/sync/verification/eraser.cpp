@@ -130,8 +130,8 @@ result<bool> eraser::examine(erased_row& row, const sync_state& state) {
 
 /// Reads the local row under the order's present key, and returns those of its values that must
 /// go.
-result<eraser::sight> eraser::look_at(const erased_row& row, const table_binding& binding,
-                                      local_database& local, const std::string& lock) {
+result<eraser::sight> eraser::inspect_row(const erased_row& row, const table_binding& binding,
+                                          local_database& local, const std::string& lock) {
   const auto found = read_local_row(local, binding, row.local_key, lock);
   if (!found && found.error().code != errc::refused) return found.error();
   sight seen{row.local_key};
@@ -153,7 +153,7 @@ result<eraser::sight> eraser::look_at(const erased_row& row, const table_binding
 result<bool> eraser::examine_mirror(erased_row& row, const table_binding& binding) {
   TALLYMESH_TRY(const auto trail, source_.follow(row, whereabouts::here));
   if (trail.state == finding::unsettled) return false;
-  TALLYMESH_TRY(const auto seen, look_at(row, binding, local_));
+  TALLYMESH_TRY(const auto seen, inspect_row(row, binding, local_));
   if (!seen.values || (!row.is_whole() && seen.values->empty())) return true;
   TALLYMESH_TRY(const auto where, rows_.locate(row, binding));
   if (row.local_key != seen.key) return false;
@@ -182,8 +182,8 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
   row_trail trail;
   for (int moves = 0; moves == 0 || seen.key != row.local_key; ++moves) {
     if (moves == 3) return false;
-    TALLYMESH_TRY(seen,
-                  plan_.log.is_kafka ? sight{row.local_key} : look_at(row, binding, local_));
+    TALLYMESH_TRY(seen, plan_.log.is_kafka ? sight{row.local_key}
+                                           : inspect_row(row, binding, local_));
     TALLYMESH_TRY(where, rows_.locate(row, binding));
     TALLYMESH_TRY(trail, source_.follow(row, where));
     where = trail.where.value_or(where);
@@ -271,7 +271,7 @@ result<bool> eraser::purge_table(erased_row& row, const table_binding& binding,
   const auto attempt = [&]() -> result<bool> {
     TALLYMESH_CHECK(transaction.begin());
     TALLYMESH_TRY(const auto now,
-                  look_at(row, binding, *writer_, writer_->sql().fill("lock_for_delete")));
+                  inspect_row(row, binding, *writer_, writer_->sql().fill("lock_for_delete")));
     if (now.values != seen.values) return false;
     TALLYMESH_TRY(written, write_local_rows(transaction, plan_, {&write, 1}, 0, &binding));
     if (!written.violations.empty()) return false;

@@ -50,8 +50,8 @@ private:
   result<bool> examine_absence(erased_row& row, const table_binding& binding);
   result<bool> purge_table(erased_row& row, const table_binding& binding, const sight& seen);
 
-  result<sight> look_at(const erased_row& row, const table_binding& binding,
-                        local_database& local, const std::string& lock = "");
+  result<sight> inspect_row(const erased_row& row, const table_binding& binding,
+                            local_database& local, const std::string& lock = "");
   result<void> purge_undo(const erased_row& row, const table_binding* binding);
   result<void> purge_records(const erased_row& row);
   result<bool> purge_old_pages();

@@ -35,7 +35,7 @@ lost_zeros::lost_zeros(client::connection& client, const std::string& table) : t
           codes_.push_back({name, digits});
 }
 
-void lost_zeros::look(const row_reader& rows, const input_row& row) {
+void lost_zeros::observe(const row_reader& rows, const input_row& row) {
   if (!std::exchange(is_bound_, true))
     for (const auto& each : rows.rules())
       for (auto& known : codes_)

@@ -13,7 +13,7 @@ public:
   /// if the account may not read them.
   lost_zeros(client::connection& client, const std::string& table);
 
-  void look(const row_reader& rows, const input_row& row);
+  void observe(const row_reader& rows, const input_row& row);
   /// A sentence; empty if nothing was found.
   std::string warning() const;
 

@@ -17,7 +17,7 @@ static std::string file_name(const row_source& source) {
   return source.file == "-" ? "standard input" : source.file;
 }
 
-/// Whether rows are read as they arrive, without a look at the whole input.
+/// Whether rows are read as they arrive, without first scanning the whole input.
 static bool is_streamed(const row_source& source) {
   return source.file == "-" && !source.encoding.empty() && source.format != "xlsx";
 }
@@ -440,12 +440,12 @@ input_row row_reader::read(const text::text_row& cells) const {
 
 result<row_count>
 count_rows(const row_source& source,
-           const std::function<void(const row_reader&, const input_row&)>& look) {
+           const std::function<void(const row_reader&, const input_row&)>& visit_row) {
   TALLYMESH_TRY(auto reader, row_reader::open(source));
   for (row_count out{0, reader.encoding()};; ++out.rows) {
     TALLYMESH_TRY(const auto row, reader.next());
     if (!row) return out;
-    if (look && row->problem.empty()) look(reader, *row);
+    if (visit_row && row->problem.empty()) visit_row(reader, *row);
   }
 }
 

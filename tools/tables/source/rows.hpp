@@ -141,10 +141,10 @@ struct row_count {
   std::uint64_t rows = 0; ///< including invalid ones
   std::string encoding;
 };
-/// Reads the whole file and shows each row to `look`. Errors: those of row_reader.
+/// Reads the whole file and shows each row to `visit_row`. Errors: those of row_reader.
 result<row_count>
 count_rows(const row_source& source,
-           const std::function<void(const row_reader&, const input_row&)>& look = {});
+           const std::function<void(const row_reader&, const input_row&)>& visit_row = {});
 
 /// Copies the refused rows of a file, with the additional columns #line and #why, so that they
 /// can be corrected and stored. Errors: storage, and those of row_reader.

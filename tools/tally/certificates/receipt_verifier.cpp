@@ -230,7 +230,7 @@ void verify_options::declare(command& to) {
 }
 
 result<std::shared_ptr<client::receipt_verifier>>
-verify_options::make_verifier(const place& where) const {
+verify_options::make_verifier(const gateway_options& where) const {
   std::shared_ptr<client::receipt_verifier> verifier;
   if (!is_on && trust.is_given())
     return make_error(errc::bad_config,

@@ -14,7 +14,8 @@ struct verify_options {
 
   void declare(command& to);
   /// For http_target::verifier; null without --verify. Errors: those of trust_options::load.
-  result<std::shared_ptr<client::receipt_verifier>> make_verifier(const place& where) const;
+  result<std::shared_ptr<client::receipt_verifier>>
+  make_verifier(const gateway_options& where) const;
 };
 
 } // namespace tallymesh::tally

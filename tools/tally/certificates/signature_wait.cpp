@@ -2,8 +2,9 @@
 
 namespace tallymesh::tally {
 
-void await_signatures(client::connection& client, std::chrono::milliseconds within,
-                      const std::function<signature_state(const api::status& status)>& look) {
+void await_signatures(
+    client::connection& client, std::chrono::milliseconds within,
+    const std::function<signature_state(const api::status& status)>& check_status) {
   using clock = std::chrono::steady_clock;
   constexpr std::chrono::days longest_wait{7};
   const auto began = clock::now();
@@ -14,7 +15,7 @@ void await_signatures(client::connection& client, std::chrono::milliseconds with
   progress bar("MiB read", 0);
   poll_until(longest_wait, std::chrono::milliseconds(100), [&] {
     if (auto newest = client.status()) status = std::move(*newest);
-    const auto state = look(status);
+    const auto state = check_status(status);
     const auto now = clock::now();
     const auto latest =
         std::max<std::int64_t>(0, static_cast<std::int64_t>(status.certified_bytes));

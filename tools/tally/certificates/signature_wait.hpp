@@ -11,10 +11,11 @@ struct signature_state {
   bool has_own = false; ///< the client's node has signed
 };
 
-/// Calls `look` with the status of the client's node until the signatures are complete. The
-/// time limit does not run while this node reads tables. After that, the other nodes get as
+/// Calls `check_status` with the status of the client's node until the signatures are complete.
+/// The time limit does not run while this node reads tables. After that, the other nodes get as
 /// long again, and `within`.
-void await_signatures(client::connection& client, std::chrono::milliseconds within,
-                      const std::function<signature_state(const api::status& status)>& look);
+void await_signatures(
+    client::connection& client, std::chrono::milliseconds within,
+    const std::function<signature_state(const api::status& status)>& check_status);
 
 } // namespace tallymesh::tally

@@ -43,7 +43,7 @@ private:
   void read_crash(words& words, act& into);
   void read_lasting(words& words, act& into);
   void add_heal(words& words, duration when);
-  duration looked_at_until(const statement& parsed) const;
+  duration observed_until(const statement& parsed) const;
   void finish();
   void check_byzantine();
   void check_members();
@@ -482,9 +482,9 @@ void parser::read_flood(words& words, act& action) {
 
 void parser::read_crash(words& words, act& action) {
   action.sets.push_back(words.set());
-  const auto moment = words.one_of("a moment", {"before", "after"});
+  const auto before_or_after = words.one_of("a moment", {"before", "after"});
   const auto point = words.one_of("a point", {"persist", "send"});
-  action.moment = static_cast<crash_moment>(point * 2 + moment);
+  action.crashes_at = static_cast<crash_point>(point * 2 + before_or_after);
   if (!words.at_end() && !words.next_is("for")) action.count = words.number("3", 1, 100'000);
 }
 
@@ -506,7 +506,7 @@ static duration first_time(const statement& parsed) {
 }
 
 /// When a check before healing ends at the latest; 0 for other statements.
-duration parser::looked_at_until(const statement& parsed) const {
+duration parser::observed_until(const statement& parsed) const {
   const auto does = parsed.does.kind;
   if (does != verb::live && does != verb::converged && does != verb::quiet) return {};
   const bool once = parsed.type == statement::kind::at;
@@ -530,7 +530,7 @@ void parser::finish() {
                   "at " + duration_text(first_time(parsed_statement)) + " there is no copy of "
                       + duration_text(parsed_statement.does.time_span)
                       + " yet: write an earlier time after 'from'");
-    if (const auto until = looked_at_until(parsed_statement); until > script_.heal)
+    if (const auto until = observed_until(parsed_statement); until > script_.heal)
       return fail(parsed_statement.line, 1,
                   "this is looked at until " + duration_text(until) + ", and after healing at "
                       + duration_text(script_.heal)

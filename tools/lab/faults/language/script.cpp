@@ -279,8 +279,8 @@ static std::string in_words(const act& action) {
   const auto first = action.sets.empty() ? std::string() : in_words(action.sets.front());
   static constexpr const char* disks[] = {"is full", "fails with an I/O error",
                                           "writes only half of the data and fails", "is slow"};
-  static constexpr const char* moments[] = {"before commit ", "after commit ",
-                                            "before message ", "after message "};
+  static constexpr const char* point_names[] = {"before commit ", "after commit ",
+                                                "before message ", "after message "};
   switch (action.kind) {
   case verb::partition: {
     std::string text;
@@ -329,7 +329,7 @@ static std::string in_words(const act& action) {
   case verb::pause_actor:
     return first + ": its actor " + action.actor + " is paused";
   case verb::crash_at:
-    return first + ": crashes " + moments[static_cast<int>(action.moment)]
+    return first + ": crashes " + point_names[static_cast<int>(action.crashes_at)]
            + std::to_string(action.count) + " from now";
   case verb::power_loss:
     return "all nodes lose power";

@@ -103,7 +103,7 @@ enum class byzantine_habit : std::uint8_t {
   hoard,
   mute,
 };
-enum class crash_moment : std::uint8_t {
+enum class crash_point : std::uint8_t {
   before_persist,
   after_persist,
   before_send,
@@ -124,7 +124,7 @@ struct act {
   flood_of flood{};
   std::uint64_t rate_per_s = 0;
   byzantine_habit habit{};
-  crash_moment moment{};
+  crash_point crashes_at{};
   std::uint64_t count = 1; ///< `crash`: at which commit or message
   std::string actor;
 };

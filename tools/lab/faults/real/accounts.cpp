@@ -42,7 +42,7 @@ result<account_gateways> add_shared_account(const real_mesh& mesh, const std::st
       mesh, {"add", account, "--key", key + ".pub", "--scope", "write,decrypt,settle,erase"}));
   account_gateways gateways;
   for (const auto node : nodes) {
-    tally::place where;
+    tally::gateway_options where;
     where.is_about_nodes = true;
     where.mesh = mesh.directory().string();
     where.node = mesh.name_of(node);

@@ -10,7 +10,7 @@ using std::chrono::milliseconds;
 namespace {
 
 /// Short, because the main thread waits, and acts that are due must wait too.
-constexpr milliseconds for_link{3000}, for_answer{2000}, for_look{300};
+constexpr milliseconds for_link{3000}, for_answer{2000}, for_inspection{300};
 
 std::vector<node_index> all_of(const configs::genesis& mesh) {
   std::vector<node_index> all(mesh.nodes.size());
@@ -58,7 +58,7 @@ result<void> actor_killer::pause(std::uint16_t node, const std::string& actor,
 
 bool actor_killer::runs_again(const killed& victim) {
   if (!client_.is_up(victim.node)) return false;
-  const auto now = client_.ask(victim.node, topic::actor, named(victim.actor), for_look);
+  const auto now = client_.ask(victim.node, topic::actor, named(victim.actor), for_inspection);
   if (!now) return false;
   const auto actor = from_map<actor_report>(*now);
   return actor.alive && actor.restarts > victim.starts_before;

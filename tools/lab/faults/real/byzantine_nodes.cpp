@@ -99,7 +99,7 @@ struct byzantine_nodes::state {
   waker wake;
   std::thread worker;
 
-  simulation::surroundings around();
+  simulation::adversary_environment around();
   void run();
   void apply_new_habits();
   void accept_from(const listener& at);
@@ -177,8 +177,8 @@ std::uint64_t byzantine_nodes::misdeeds() const { return state_->misdeeds; }
 
 // --- the thread
 
-simulation::surroundings byzantine_nodes::state::around() {
-  simulation::surroundings hooks;
+simulation::adversary_environment byzantine_nodes::state::around() {
+  simulation::adversary_environment hooks;
   hooks.nodes =
       validator_set::make(domain.chain, domain.epoch, static_cast<std::uint16_t>(mesh.size()));
   hooks.all_nodes = hooks.nodes.size;

@@ -80,7 +80,7 @@ struct lines::state {
   std::atomic<bool> stopping{false};
   std::thread worker;
 
-  way_state look(const way& which) {
+  way_state state_of_way(const way& which) {
     const std::scoped_lock lock(guard);
     return ways[which];
   }
@@ -184,7 +184,8 @@ void lines::state::run() {
       short near = 0, far = pipe.connecting ? POLLOUT : 0;
       const auto watch = [&](flow& direction, short& in, short& out) {
         if (!direction.ended && direction.bytes < direction.limit_bytes) in |= POLLIN;
-        if (direction.held.empty() || pipe.connecting || look(direction.which).cuts > 0) return;
+        if (direction.held.empty() || pipe.connecting || state_of_way(direction.which).cuts > 0)
+          return;
         const auto left = direction.timing.next_arrival() - now;
         if (left <= left.zero())
           out |= POLLOUT;
@@ -270,7 +271,7 @@ bool lines::state::pump_in(flow& flow) {
 
 void lines::state::hold(flow& flow, std::string content) {
   const auto now = line_time();
-  const auto quality = look(flow.which).quality;
+  const auto quality = state_of_way(flow.which).quality;
   duration delay(chance.between(quality.min_delay.count(), quality.max_delay.count()));
   if (quality.bytes_per_s > 0) {
     flow.free_at = std::max(flow.free_at, now)
@@ -286,7 +287,8 @@ void lines::state::hold(flow& flow, std::string content) {
 bool lines::state::pump_out(flow& flow) {
   while (!flow.held.empty()) {
     auto& next = flow.held.front();
-    if (flow.timing.next_arrival() > line_time() || look(flow.which).cuts > 0) return true;
+    if (flow.timing.next_arrival() > line_time() || state_of_way(flow.which).cuts > 0)
+      return true;
     const auto count = ::send(flow.to, next.content.data() + next.sent,
                               next.content.size() - next.sent, MSG_NOSIGNAL);
     if (count < 0) return errno == EAGAIN || errno == EINTR;

@@ -24,8 +24,8 @@ public:
   /// units of 20 ms, whichever is larger.
   double slowness() {
     const auto now = clock::now();
-    if (now - looked_ > std::chrono::seconds(1)) {
-      looked_ = now;
+    if (now - checked_at_ > std::chrono::seconds(1)) {
+      checked_at_ = now;
       std::ifstream in("/proc/loadavg");
       double load = 0;
       if (in >> load) load_ = load / std::max(1u, std::thread::hardware_concurrency());
@@ -44,7 +44,7 @@ public:
 private:
   static constexpr double margin = 2, max_slowness = 20;
   double load_ = 1, lateness_ = 0;
-  clock::time_point looked_{};
+  clock::time_point checked_at_{};
 };
 
 } // namespace tallymesh::faults

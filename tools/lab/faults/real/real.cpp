@@ -34,11 +34,11 @@ namespace {
 using clock = std::chrono::steady_clock;
 using namespace std::chrono_literals;
 
-constexpr auto look_every = 25ms, report_every = 1000ms;
+constexpr auto poll_interval = 25ms, report_every = 1000ms;
 constexpr auto all_up_within = 60s;
 constexpr auto restarted_after = 300ms;
 /// How often a killed actor is checked, and when it must run again.
-constexpr auto look_at_actor_every = 200ms, actor_runs_within = 5000ms;
+constexpr auto actor_poll_interval = 200ms, actor_runs_within = 5000ms;
 /// How often the time for healing starts again if the mesh makes progress.
 constexpr int max_extensions = 10;
 /// How often a check that needs an idle mesh may start.
@@ -274,7 +274,7 @@ result<void> real_run::start_all() {
         return make_error(errc::unavailable,
                           mesh_->name_of(i) + " does not start: "
                               + tally::last_lines(tally::log_file(mesh_->directory_of(i)), 2));
-      std::this_thread::sleep_for(look_every);
+      std::this_thread::sleep_for(poll_interval);
     }
   }
   return {};
@@ -307,8 +307,8 @@ void real_run::play() {
     vote_on_decision();
     check_live();
     log_progress();
-    const auto due = tasks_.empty() ? clock::now() + look_every : tasks_.top().when;
-    pace_.sleep_until(std::min(due, clock::now() + look_every));
+    const auto due = tasks_.empty() ? clock::now() + poll_interval : tasks_.top().when;
+    pace_.sleep_until(std::min(due, clock::now() + poll_interval));
   }
 }
 
@@ -671,7 +671,7 @@ void real_run::check_actor(const actor_killer::killed& victim, pid_t process,
       && !mesh_->stopped(victim.node))
     return report(std::nullopt, mesh_->name_of(victim.node) + "'s " + victim.actor
                                     + " was killed and does not run again");
-  at(clock::now() + look_at_actor_every,
+  at(clock::now() + actor_poll_interval,
      [this, victim, process, since] { check_actor(victim, process, since); });
 }
 
@@ -710,10 +710,10 @@ void real_run::flood(const act& action, std::uint16_t node) {
 void real_run::crash_at(const act& action, const node_numbers& targets) {
   for (const auto target : targets) {
     auto& control = mesh_->control(target);
-    auto& counter = action.moment == crash_moment::before_persist  ? control.before_sync
-                    : action.moment == crash_moment::after_persist ? control.after_sync
-                    : action.moment == crash_moment::before_send   ? control.before_send
-                                                                   : control.after_send;
+    auto& counter = action.crashes_at == crash_point::before_persist  ? control.before_sync
+                    : action.crashes_at == crash_point::after_persist ? control.after_sync
+                    : action.crashes_at == crash_point::before_send   ? control.before_send
+                                                                      : control.after_send;
     counter = static_cast<std::int32_t>(action.count);
     may_die_.insert(target);
     armed_.insert(target);
@@ -776,7 +776,7 @@ std::vector<real_run::place> real_run::heights_in_the_end() {
   const auto end = clock::now() + pace_.stretched(duration{std::chrono::seconds{20}});
   auto found = heights();
   while (found.empty() && clock::now() < end && !stopped()) {
-    pace_.sleep_until(clock::now() + 4 * look_every);
+    pace_.sleep_until(clock::now() + 4 * poll_interval);
     found = heights();
   }
   return found;
@@ -834,7 +834,7 @@ void real_run::settle() {
       before = why;
       end = clock::now() + pace_.stretched(script_.settle_within());
     }
-    pace_.sleep_until(clock::now() + 4 * look_every);
+    pace_.sleep_until(clock::now() + 4 * poll_interval);
   }
   if (stopped()) return report(std::nullopt, "interrupted");
   if (!outcome_.passed()) return;
@@ -865,7 +865,7 @@ void real_run::watch_silence() {
   for (int round = 0; round < max_idle_rounds; ++round) {
     const auto end = clock::now() + idle;
     while (clock::now() < end && !stopped())
-      pace_.sleep_until(clock::now() + 4 * look_every);
+      pace_.sleep_until(clock::now() + 4 * poll_interval);
     const auto after = heights_in_the_end();
     if (stopped()) return;
     if (after.empty()) return report(check::quiet, "a node does not answer");

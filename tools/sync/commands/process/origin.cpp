@@ -94,7 +94,7 @@ result<void> origin_check::yield_to_rival() {
   return copy_error();
 }
 
-result<void> origin_check::look() const {
+result<void> origin_check::verify_origin() const {
   if (!recorded_) return {};
   TALLYMESH_TRY(const auto last, ask_node());
   return is_known_copy_ || judge(last) == origin::copy ? copy_error() : result<void>();

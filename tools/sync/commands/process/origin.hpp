@@ -21,7 +21,7 @@ public:
                                    client::connection& node);
 
   /// Changes nothing, and does not wait. Errors: also bad_config, for a copy.
-  result<void> look() const;
+  result<void> verify_origin() const;
   /// At the start: waits until it is clear whether the original still runs, and then tells the
   /// node that this database sends. Errors: also bad_config, for a copy; conflict, if a process
   /// on another host reads the same topics.

@@ -97,7 +97,7 @@ public:
     TALLYMESH_CHECK(set_up());
     TALLYMESH_TRY(const auto set_up_state, local_.state());
     TALLYMESH_TRY(copy_, copy_registration::start(file_, chain_, set_up_state.instance));
-    TALLYMESH_CHECK(look_for_lost_rows());
+    TALLYMESH_CHECK(detect_lost_rows());
 
     newest_plan_ = plan_;
     TALLYMESH_CHECK(note_fingerprints(local_, plan_));
@@ -126,7 +126,7 @@ public:
   }
 
   /// For `run --once`: sends, applies, erases and compares, one after the other in this thread.
-  result<status> run_until_level() {
+  result<status> run_until_in_sync() {
     TALLYMESH_CHECK(send_and_apply());
     TALLYMESH_CHECK(finish_erasures());
     TALLYMESH_TRY(const auto state, local_.state());
@@ -274,7 +274,7 @@ private:
   /// R4.5: after a recovery that has lost blocks, the mirrors are frozen in case they are the
   /// last copy. This finds out whether they really have anything that the chain lacks. Errors:
   /// also expired, if nothing is lost after all, so that the next plan lets them go on.
-  result<void> look_for_lost_rows() {
+  result<void> detect_lost_rows() {
     TALLYMESH_TRY(const auto state, local_.state());
     if (!plan_.keeps_lost_rows) return {};
     if (!plan_.with_load.empty())
@@ -669,7 +669,7 @@ result<status> run_once(settings file) {
     if (auto changed = changed_file(file)) file = std::move(*changed);
     const auto work = [&](synchronisation& running) -> result<void> {
       TALLYMESH_CHECK(running.start());
-      TALLYMESH_TRY(last, running.run_until_level());
+      TALLYMESH_TRY(last, running.run_until_in_sync());
       return {};
     };
     const auto done = has_database(file) ? with_synchronisation(file, true, work)

@@ -161,9 +161,9 @@ json::object status_json(const settings& file, const status& now,
 void print_inbox_line(const status& now, const health_evidence& evidence) {
   const auto& process = evidence.process;
   const auto lag = process.head.value_or(0) - std::min(*now.height, process.head.value_or(0));
-  const bool is_level = lag == 0 && now.inbox.empty() && assess_health(evidence).empty();
+  const bool is_in_sync = lag == 0 && now.inbox.empty() && assess_health(evidence).empty();
   std::cout << "from the chain: at height " << grouped(*now.height)
-            << (is_level ? ", level" : "");
+            << (is_in_sync ? ", in sync" : "");
   if (lag > 0) // the last report of a run can be a block itself
     std::cout << ", "
               << (process.state == process_state::finished

@@ -40,7 +40,7 @@ public:
   }
 
   result<void> maintain() override {
-    TALLYMESH_CHECK(sender_.look_for_truncates());
+    TALLYMESH_CHECK(sender_.detect_truncates());
     // A comparison chooses a height, and then needs the entries above it, to tell unsent
     // changes from differences. So we remove only entries that were finished 30 seconds ago.
     if (const auto now = std::chrono::steady_clock::now(); now >= next_settling_) {

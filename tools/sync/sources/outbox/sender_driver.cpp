@@ -103,7 +103,7 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
     return std::nullopt;
   }
   TALLYMESH_CHECK(complete_overwrites(window));
-  TALLYMESH_CHECK(look_behind(window, request.status));
+  TALLYMESH_CHECK(find_unfinished_groups(window, request.status));
   TALLYMESH_TRY(window.held, find_held(window.entries, window.split.has_value()));
   if (window.split && !window.entries.front().is_given_up())
     TALLYMESH_CHECK(sum_up(*window.split));
@@ -331,7 +331,8 @@ result<void> sender_driver::complete_overwrites(sending::window_read& window) {
 
 /// Fills `unfinished`: the operations and transactions of the window that have more entries
 /// after its end.
-result<void> sender_driver::look_behind(sending::window_read& window, entry_status status) {
+result<void> sender_driver::find_unfinished_groups(sending::window_read& window,
+                                                   entry_status status) {
   std::set<std::string> names;
   for (const auto& change : window.entries)
     if (window.is_cut && !(change.is_split && change.operation.empty()))

@@ -32,7 +32,7 @@ public:
   result<sending::end_round> round();
 
   /// Between two rounds.
-  result<void> look_for_truncates() { return truncates_.check(); }
+  result<void> detect_truncates() { return truncates_.check(); }
 
   const sending::sender& machine() const { return machine_; }
 
@@ -52,7 +52,7 @@ private:
   result<void> sum_up(sending::split_transaction& whole);
   result<bool> is_behind_held();
   result<void> complete_overwrites(sending::window_read& window);
-  result<void> look_behind(sending::window_read& window, entry_status status);
+  result<void> find_unfinished_groups(sending::window_read& window, entry_status status);
   result<void> find_empty_tables(sending::window_read& window);
   result<std::vector<held_change>> find_held(const std::vector<entry>& entries,
                                              bool only_postponed = false);

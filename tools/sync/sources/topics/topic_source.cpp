@@ -80,7 +80,7 @@ public:
                           {state_key::promoted_at, has_moved ? known->second : ""}}));
     if (!has_sent || has_moved) passed_[streaming::main_stream] = cluster;
     TALLYMESH_CHECK(start_reading(known_start, has_moved, earlier));
-    TALLYMESH_CHECK(look_for_partitions());
+    TALLYMESH_CHECK(discover_partitions());
     const auto is_blocked_stream = [&](const kafka::partition_name& partition) {
       return passed_.contains(blocked_stream_of(plan_, partition));
     };
@@ -157,7 +157,7 @@ public:
 
   /// Errors: also expired, if it must be opened again.
   result<void> maintain() override {
-    TALLYMESH_CHECK(look_for_partitions());
+    TALLYMESH_CHECK(discover_partitions());
     if (current_partitions() != partitions_)
       return make_error(errc::expired, "Kafka has new topics or partitions");
     return read_ends();
@@ -239,7 +239,7 @@ private:
   }
 
   /// K11: reports each table once for the changes that the topics of its partitions have now.
-  result<void> look_for_partitions() {
+  result<void> discover_partitions() {
     std::vector<std::string> unchanged;
     for (std::size_t table = 0; table < tables(); ++table) {
       bool has_changes = false;
@@ -548,7 +548,7 @@ private:
         if (table < tables() && is_in_transaction_ && !is_replaying_ && on_chain_[i]
             && item->content->offset < on_chain_[i]->next_offset)
           TALLYMESH_CHECK(yield_as_sent(*bindings_[table], decoded, sink));
-        TALLYMESH_CHECK(merger_->look_back(
+        TALLYMESH_CHECK(merger_->search_earlier_records(
             i, *item->content, decoded, std::bind_front(&topic_source::read_changes, this, i)));
         merger_->add(i, *item->content, std::move(decoded));
         if (records_read_ >= limit) break;

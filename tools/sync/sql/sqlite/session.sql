@@ -14,7 +14,7 @@ cast(round((julianday(created_at) - 2440587.5) * 86400000) as integer)
 cast(round((julianday('now') - 2440587.5) * 86400000) as integer)
 
 -- name: prepare_database
--- Otherwise each look at the outbox could make a write of the application fail.
+-- Otherwise each poll of the outbox could make a write of the application fail.
 pragma journal_mode = wal;
 -- See capture.sql.
 create table if not exists tally_replaced (local_table, old_row, k0, k1, k2, k3, k4, k5, k6, k7);

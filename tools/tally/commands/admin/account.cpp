@@ -15,7 +15,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct account_options {
-  place where;
+  gateway_options where;
   std::string name, key_file, other_node, tokens_file, display_name;
   std::uint64_t days = 0; ///< 0: the token does not end
   std::string bytes_per_day, gas_per_second;

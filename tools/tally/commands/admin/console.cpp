@@ -18,7 +18,7 @@ static std::string browser_url(const gateway& at) {
   return target.url();
 }
 
-static exit_code run_console(const place& where, const invocation& args) {
+static exit_code run_console(const gateway_options& where, const invocation& args) {
   const auto at = find_gateway(where);
   if (!at) return report(at.error());
   client::connection client(at->target);
@@ -37,7 +37,7 @@ static exit_code run_console(const place& where, const invocation& args) {
 namespace {
 
 struct login_options {
-  place where;
+  gateway_options where;
   std::string account;
 };
 
@@ -119,7 +119,7 @@ void add_logins(command& accounts) {
 }
 
 void add_console(command& program) {
-  const auto where = std::make_shared<place>();
+  const auto where = std::make_shared<gateway_options>();
   auto& console = program.add(
       "console", "Print a link that logs in to the console in a browser.\nThe link works once.",
       {"tally console", "tally console --node coop --as chen-jie"});

@@ -11,7 +11,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct copy_options {
-  place where;
+  gateway_options where;
   std::string name, account, kind = "database", contracts;
   bool is_destroyed = false;
 };

@@ -13,7 +13,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct encryption_options {
-  place where;
+  gateway_options where;
   std::string reader, table, key, field, file;
   std::uint64_t height = 0;
   bool all = false, yes = false;

@@ -13,7 +13,7 @@ namespace {
 using std::chrono::milliseconds;
 
 struct status_options {
-  place where;
+  gateway_options where;
   std::string directory;
 };
 

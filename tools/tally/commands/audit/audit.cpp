@@ -15,7 +15,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct audit_options {
-  place where;
+  gateway_options where;
   std::string table, key, account, kind, since, until;
   std::string directory, logging_node;
   std::uint64_t limit = 100, height = 0;

@@ -23,7 +23,7 @@ constexpr auto certificates_table = "reconciliation.certificates";
 constexpr auto signatures = "reconciliation.signatures";
 
 struct certificate_options {
-  place where;
+  gateway_options where;
   std::string table, to, id, prefix;
   trust_options trust{.allows_few_voters = true};
   std::uint64_t height = 0, timeout_s = 30;

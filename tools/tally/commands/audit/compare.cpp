@@ -20,7 +20,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct compare_options {
-  place where;
+  gateway_options where;
   std::uint64_t timeout_s = 30;
 };
 
@@ -396,7 +396,8 @@ result<exit_code> run_compare(const compare_options& options, const invocation& 
 
 } // namespace
 
-std::vector<gateway> gateways_of_all(const place& where, const membership::overview& now) {
+std::vector<gateway> gateways_of_all(const gateway_options& where,
+                                     const membership::overview& now) {
   if (!where.url.empty() || !where.token.empty() || !where.node.empty()) return {};
   auto gateways = find_gateways(where);
   if (!gateways) return {};

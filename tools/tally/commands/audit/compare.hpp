@@ -8,7 +8,8 @@
 namespace tallymesh::tally {
 
 /// Empty unless the account has a token for each member in the mesh directory.
-std::vector<gateway> gateways_of_all(const place& where, const membership::overview& now);
+std::vector<gateway> gateways_of_all(const gateway_options& where,
+                                     const membership::overview& now);
 
 /// Orders through the chain that all members report their digests of a table at one height.
 /// Returns an entry for each member.

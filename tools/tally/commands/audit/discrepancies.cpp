@@ -18,7 +18,7 @@ const std::vector<std::string> discrepancy_states{"open", "answered", "corrected
                                                   "withdrawn"};
 
 struct discrepancy_options {
-  place where;
+  gateway_options where;
   std::string id, answer, note, state, party, older_than;
   std::vector<std::string> operations;
   bool all = false;

@@ -208,7 +208,7 @@ exit_code verify_erasure(const std::string& text, const trust_anchor& anchor,
   return show_checked(check_certificate_text(text, anchor), args);
 }
 
-exit_code show_erasure(const certificate_request& request, const place& where,
+exit_code show_erasure(const certificate_request& request, const gateway_options& where,
                        const trust_anchor& anchor, const invocation& args) {
   if (!operation_id::from_hex(request.operation))
     return report(make_error(errc::bad_config, "the operation id "

@@ -13,7 +13,7 @@ struct certificate_request {
 };
 
 /// Exit codes: ok, complete; partial, complete except for some places; differs, waiting.
-exit_code show_erasure(const certificate_request& request, const place& where,
+exit_code show_erasure(const certificate_request& request, const gateway_options& where,
                        const trust_anchor& anchor, const invocation& args);
 
 } // namespace tallymesh::tally

@@ -107,7 +107,7 @@ exit_code show_proof(const proven_block& proven, const invocation& args) {
 // --- tally proof
 
 struct proof_options {
-  place where;
+  gateway_options where;
   std::string operation, table, key, currency, author, to;
   trust_options trust{.allows_few_voters = true};
   std::uint64_t timeout_s = 30, height = 0;
@@ -198,7 +198,7 @@ exit_code run_proof(prover prove, const proof_options& options, const invocation
 // --- tally proof trust
 
 struct trust_file_options {
-  place where;
+  gateway_options where;
   std::string to, genesis;
 };
 

@@ -16,7 +16,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct reconcile_options {
-  place where;
+  gateway_options where;
   reconcile_request request;
   std::string report, corrections, record;
   std::optional<std::string> asked_node;

@@ -7,8 +7,8 @@
 namespace tallymesh::tally {
 
 struct contract_options {
-  place where;
-  std::string name, file, other, proposal, reason, version, misfits_of;
+  gateway_options where;
+  std::string name, file, other, proposal, reason, version, invalid_rows_party;
   std::string propose = "admins", approve = "admins";
   std::uint64_t approvals = 0, verdicts = 0, timeout_s = 30;
   bool all = false, wait = false;

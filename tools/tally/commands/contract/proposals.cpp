@@ -103,7 +103,8 @@ exit_code run_rules(const contract_options& options, const invocation& args) {
 exit_code run_vote(const contract_options& options, const invocation& args, const char* action,
                    const char* done) {
   json::object arguments{{"proposal", options.proposal}};
-  if (!options.misfits_of.empty()) arguments["delete_misfits"] = options.misfits_of;
+  if (!options.invalid_rows_party.empty())
+    arguments["delete_misfits"] = options.invalid_rows_party;
   const auto ended = act(options, args, action, std::move(arguments), done);
   if (ended != exit_code::ok || args.json()) return ended;
   const auto at = find_gateway(options.where);
@@ -149,7 +150,7 @@ void add_votes(command& group) {
     subcommand.argument("PROPOSAL", options->proposal,
                         "ID of the proposal; see `tally contract status`");
     if (std::string_view(vote.name) == "approve")
-      subcommand.option("--delete-misfits", options->misfits_of,
+      subcommand.option("--delete-misfits", options->invalid_rows_party,
                         "A node: vote to delete its rows for which the change waits");
     if (std::string_view(vote.name) != "withdraw")
       subcommand.option("--reason", options->reason, "Reason; stays on the chain");

@@ -12,7 +12,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct action_call {
-  place where;
+  gateway_options where;
   verify_options verify;
   std::string contract, action, json;
   std::vector<std::string> parameters;
@@ -64,7 +64,7 @@ void print(const client::receipt& receipt, const std::string& label) {
   if (receipt.returned_erased) std::cout << "what it returned was erased\n";
 }
 
-exit_code submit_and_print(const place& at, const verify_options& verify,
+exit_code submit_and_print(const gateway_options& at, const verify_options& verify,
                            const client::operation& request, const std::string& label,
                            const invocation& args) {
   auto where = find_gateway(at);
@@ -113,7 +113,7 @@ result<client::operation> read_transaction(const std::string& file) {
 
 void add_transaction(command& program) {
   struct transaction_options {
-    place where;
+    gateway_options where;
     verify_options verify;
     std::string file;
   };

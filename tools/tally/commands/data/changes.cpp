@@ -13,7 +13,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct changes_options {
-  place where;
+  gateway_options where;
   std::string table, since, author, field;
   std::uint64_t limit = 100;
 };

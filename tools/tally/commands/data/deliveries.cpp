@@ -17,7 +17,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct delivery_options {
-  place where;
+  gateway_options where;
   std::string table, recipient;
   bool late = false;
   std::uint64_t limit = 1000;
@@ -249,7 +249,7 @@ exit_code run_deliveries(const delivery_options& options, const invocation& args
 }
 
 struct distribute_options {
-  place where;
+  gateway_options where;
   std::string table, key;
   std::vector<std::string> recipients;
   std::uint64_t deadline_s = 0;

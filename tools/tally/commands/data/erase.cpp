@@ -13,7 +13,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct erase_options {
-  place where;
+  gateway_options where;
   std::string table, key, reason, certificate, to;
   std::optional<std::string> anonymise; ///< fields, with commas; empty: all personal ones
   bool only_deleted = false, is_confirmed = false;

@@ -10,7 +10,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct explain_options {
-  place where;
+  gateway_options where;
   std::string account, table, key;
 };
 

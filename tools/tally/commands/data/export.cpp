@@ -18,7 +18,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct export_options {
-  place where;
+  gateway_options where;
   std::vector<std::string> tables;
   std::string directory, format = "ndjson";
   std::uint64_t height = 0;

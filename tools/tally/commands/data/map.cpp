@@ -14,7 +14,7 @@ namespace {
 constexpr std::size_t rows_read = 1000;
 
 struct guess_options {
-  place where;
+  gateway_options where;
   row_source source;
   std::string table;
 };

@@ -16,7 +16,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct query_options {
-  place where;
+  gateway_options where;
   std::string table, key, after, before, operation, author;
   std::vector<std::string> conditions;
   std::uint64_t limit = 100, height = 0;

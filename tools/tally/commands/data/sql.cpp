@@ -30,7 +30,7 @@ Functions:)";
 std::atomic<bool> has_received_sigint = false;
 
 struct sql_options {
-  place where;
+  gateway_options where;
   std::string query;
   std::uint64_t height = 0;
 };

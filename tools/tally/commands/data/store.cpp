@@ -21,7 +21,7 @@ using client::load_settings, client::load_summary;
 namespace {
 
 struct store_options {
-  place where;
+  gateway_options where;
   verify_options verify;
   row_source source;
   std::string table, call, part, refused, corrects;
@@ -305,7 +305,7 @@ private:
   result<void> count(const std::string& table) {
     lost_zeros codes(client_, table);
     TALLYMESH_TRY(auto counted, count_rows(source, [&](const auto& rows, const auto& row) {
-                    codes.look(rows, row);
+                    codes.observe(rows, row);
                   }));
     if (const auto warning = codes.warning(); !warning.empty())
       std::cerr << "warning: " << printable(warning) << '\n';
@@ -480,7 +480,7 @@ exit_code run_store(const store_options& options, const invocation& args) {
 // --- delete
 
 struct delete_options {
-  place where;
+  gateway_options where;
   std::string table;
   std::vector<std::string> keys, expected;
   bool is_atomic = false;
@@ -528,7 +528,7 @@ exit_code run_delete(const delete_options& options, const invocation& args) {
 // --- rekey
 
 struct rekey_options {
-  place where;
+  gateway_options where;
   std::string table, key;
   std::vector<std::string> fields;
 };

@@ -8,7 +8,7 @@ namespace tallymesh::tally {
 namespace {
 
 struct take_options {
-  place where;
+  gateway_options where;
   subscription selection;
   std::uint64_t timeout_s = 120;
 };

@@ -9,7 +9,7 @@
 namespace tallymesh::tally {
 
 struct settle_options {
-  place where;
+  gateway_options where;
   std::string currency, period, first, second, third;
   std::string reference, table, key, corrects, revision;
   std::uint64_t decimals = 2;

@@ -5,7 +5,7 @@ import uPlot from '../vendor/uplot.js';
 
 const height = 170;
 // Lines differ in their dashes, too. style.css has the same for the legend.
-const looks = [{ color: '--accent' }, { color: '--warn', dash: [4, 3] }];
+const appearances = [{ color: '--accent' }, { color: '--warn', dash: [4, 3] }];
 const clock = (ms, timeStyle = 'short') => time(ms, { timeStyle });
 
 /** A value between two gaps has no line, so it needs a point. */
@@ -49,9 +49,9 @@ function lineOptions(color, axis, lines) {
       { ...axis, size: 26, space: 60, values: (plot, all) => all.map((x) => clock(x)) },
       { ...axis, size: 56, values: (plot, all) => all.map(number) },
     ],
-    series: [{}, ...looks.slice(0, lines).map((look) => ({
-      stroke: color(look.color), width: 1.5, dash: look.dash?.map((x) => x * devicePixelRatio),
-      points: { show: false, size: 4, fill: color(look.color), filter: isolated },
+    series: [{}, ...appearances.slice(0, lines).map((appearance) => ({
+      stroke: color(appearance.color), width: 1.5, dash: appearance.dash?.map((x) => x * devicePixelRatio),
+      points: { show: false, size: 4, fill: color(appearance.color), filter: isolated },
     }))],
   };
 }
@@ -93,13 +93,13 @@ function columnOptions(color, axis, ticks, series) {
       { ...axis, size: 26, space: 60, incrs: [1, 2, 3, 5, 10], grid: { show: false }, values: (plot, places) => places.map((place) => ticks[place]) },
       { ...axis, size: 56, incrs: steps, values: (plot, sizes) => sizes.map(compact.format) },
     ],
-    series: [{}, ...series.toReversed().map(({ look }) => ({ paths, width: 0, fill: color(`--${look}`), points: { show: false } }))],
+    series: [{}, ...series.toReversed().map(({ appearance }) => ({ paths, width: 0, fill: color(`--${appearance}`), points: { show: false } }))],
   };
 }
 
 /**
- * A column for each of `titles`; `ticks` are their short forms. `series` lists {label, look, sizes, texts}, from the bottom up.
- * A look is "ended", "active" or "stuck". The sizes only draw the columns, and the texts are exact.
+ * A column for each of `titles`; `ticks` are their short forms. `series` lists {label, appearance, sizes, texts}, from the bottom up.
+ * An appearance is "ended", "active" or "stuck". The sizes only draw the columns, and the texts are exact.
  * The screen must also have the figures in a table.
  */
 export function ColumnChart({ title, titles, ticks, series }) {
@@ -112,7 +112,7 @@ export function ColumnChart({ title, titles, ticks, series }) {
     <figure class="chart columns padded">
       <figcaption>
         <bdi class="muted">${titles[shown]}</bdi>
-        ${series.map(({ label, look, texts }) => html`<span class=${look}>${label} <b>${texts[shown]}</b></span>`)}
+        ${series.map(({ label, appearance, texts }) => html`<span class=${appearance}>${label} <b>${texts[shown]}</b></span>`)}
       </figcaption>
       <div ref=${element} role="img" aria-label=${title} />
     </figure>`;

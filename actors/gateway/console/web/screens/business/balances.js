@@ -61,7 +61,7 @@ function Periods({ hasAll, query, periods, currencies, currency, parties, older 
   return html`
     <${Card} title=${t('business.balances.over_time')} actions=${choice}>
       <${ColumnChart} title=${t('business.balances.over_time')} titles=${names} ticks=${names}
-        series=${[{ label, look: 'active', sizes: drawn.map((total) => Number(`${total}E-4`)), texts: drawn.map((total) => money(total, currency)) }]} />
+        series=${[{ label, appearance: 'active', sizes: drawn.map((total) => Number(`${total}E-4`)), texts: drawn.map((total) => money(total, currency)) }]} />
     <//>
     <${Card} title=${t(hasAll ? 'business.balances.by_party' : 'business.balances.by_partner')}>
       <${Pivot} isSearchable heading=${t('business.balances.party')} rows=${rows} total=${{ title: label, cells: cellsOf(totals, hasAll ? undefined : home) }}

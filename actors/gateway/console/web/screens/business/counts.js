@@ -65,7 +65,7 @@ function ScaleChoice({ scale }) {
 
 /**
  * `topic` is the start of the keys of its texts. `columns` lists [title, kind]; without a kind, a column counts all.
- * `stacks` lists [label, look, kinds] for the chart. `conditionsOf({party, kind, span})` selects the rows behind a figure.
+ * `stacks` lists [label, appearance, kinds] for the chart. `conditionsOf({party, kind, span})` selects the rows behind a figure.
  */
 function Counts({ topic, table, scale, spans, groups, columns, stacks, conditionsOf, titleOf }) {
   const [chosen, setChosen] = useState();
@@ -77,9 +77,9 @@ function Counts({ topic, table, scale, spans, groups, columns, stacks, condition
   const byParty = Array.from(Map.groupBy(groups, ({ party }) => party), ([party, own]) => ({ name: party, title: titleOf(party), cells: cellsOf({ party }, own) }));
   const bySpan = spans.map((span, age) => ({ name: String(age), title: spanTitle(scale, span), cells: cellsOf({ party: chosen, age }) }));
   const drawn = spans.map((span, age) => ({ ...span, age })).slice(0, -1).reverse();
-  const series = stacks.map(([label, look, kinds]) => {
+  const series = stacks.map(([label, appearance, kinds]) => {
     const sizes = drawn.map(({ age }) => kinds.reduce((sum, kind) => sum + countOf(groups, { party: chosen, kind, age }), 0));
-    return { label, look, sizes, texts: sizes.map(number) };
+    return { label, appearance, sizes, texts: sizes.map(number) };
   });
   const headings = columns.map(([title]) => html`<${Name}>${title}<//>`);
   const choices = html`
@@ -125,7 +125,7 @@ export function Orders({ table, query }) {
       <${Counts} topic="business.orders" table=${table} scale=${scale} ...${data} conditionsOf=${conditionsOf}
         titleOf=${(party) => html`<${PartyName} name=${party} />`}
         columns=${[[t('sums.total')], ...statesOf(table).map((state) => [choiceOf(table, 'state', state), state])]}
-        stacks=${Object.entries({ ended, active, stuck }).map(([look, states]) => [t(`business.orders.${look}`), look, states])} />`}
+        stacks=${Object.entries({ ended, active, stuck }).map(([appearance, states]) => [t(`business.orders.${appearance}`), appearance, states])} />`}
     <//>`;
 }
 

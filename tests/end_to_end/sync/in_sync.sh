@@ -1,10 +1,10 @@
 # shellcheck shell=bash disable=SC2154 # `run` and lib.sh set these variables
-# Rule 6: "level" is true.
+# Rule 6: "in sync" is true.
 
 # --- Changes that fire no trigger
 
 # A change of items is either on the chain, or reported.
-is_level_or_says_so() {
+is_in_sync_or_says_so() {
   once_any
   if [ "$exit_code" -eq 0 ]; then
     chain_gives 'select id, name from trade.items order by id' "$(db 'select id, name from items order by id')"
@@ -135,9 +135,9 @@ a_row_that_replace_removes_is_not_missed() {
   create_items 'unique (cost)'
   share_items 2
   db "insert or replace into items values (3, 'replacing', 1, 101)"
-  is_level_or_says_so
+  is_in_sync_or_says_so
   db 'update or replace items set cost = 101 where id = 2'
-  is_level_or_says_so
+  is_in_sync_or_says_so
 }
 
 scenario replace_is_captured_for_all_kinds_of_unique_index sqlite

@@ -1,4 +1,4 @@
-#include "contracts/builtin/mesh/misfits.hpp"
+#include "contracts/builtin/mesh/invalid_rows.hpp"
 
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/change_steps.hpp"
@@ -8,11 +8,11 @@ namespace tallymesh::contracts::lifecycle {
 
 namespace {
 
-constexpr std::string_view misfits_table_name = "mesh.misfits";
+constexpr std::string_view invalid_rows_table_name = "mesh.misfits";
 
-/// What `misfits_of` says about the recorded row now; empty if it is resolved.
-result<std::vector<activation_refusal>, refusal> present_misfits(transaction& tx,
-                                                                 const value_map& recorded) {
+/// What `invalid_rows_of` says about the recorded row now; empty if it is resolved.
+result<std::vector<activation_refusal>, refusal>
+present_invalid_rows(transaction& tx, const value_map& recorded) {
   const auto* subject = tx.rules().find_table(text_in(recorded, "table"));
   if (subject == nullptr || !subject->change
       || subject->change->phase != change_phase::building)
@@ -22,16 +22,16 @@ result<std::vector<activation_refusal>, refusal> present_misfits(transaction& tx
   const auto fits = stored.row ? tx.check_next_version(*subject->change, key, *stored.row)
                                : result<void, refusal>();
   if (fits) return std::vector<activation_refusal>();
-  return misfits_of(tx, *subject, key, *stored.row, fits.error());
+  return invalid_rows_of(tx, *subject, key, *stored.row, fits.error());
 }
 
 /// Deletes the row with those that refer to it, as far as `creator` has created them and the
 /// step has gas. Returns whether it has deleted any.
-result<bool, refusal> delete_misfit(transaction& tx, const value_map& recorded,
-                                    node_index creator, std::uint64_t end_gas) {
+result<bool, refusal> delete_invalid_row(transaction& tx, const value_map& recorded,
+                                         node_index creator, std::uint64_t end_gas) {
   bool has_deleted = false;
   while (tx.gas_used() < end_gas) {
-    TALLYMESH_TRY(const auto present, present_misfits(tx, recorded));
+    TALLYMESH_TRY(const auto present, present_invalid_rows(tx, recorded));
     if (present.empty()) break;
     const auto removed =
         tx.remove_last_referrer(*tx.rules().find_table(text_in(recorded, "table")),
@@ -44,10 +44,10 @@ result<bool, refusal> delete_misfit(transaction& tx, const value_map& recorded,
 }
 
 /// Null if the row does not exist.
-result<value, refusal> creator_name(transaction& tx, const activation_refusal& misfit) {
-  const auto* subject = tx.rules().find_table(misfit.table);
+result<value, refusal> creator_name(transaction& tx, const activation_refusal& invalid) {
+  const auto* subject = tx.rules().find_table(invalid.table);
   if (subject == nullptr) return value();
-  TALLYMESH_TRY(const auto stored, tx.held(*subject, *misfit.row_key));
+  TALLYMESH_TRY(const auto stored, tx.held(*subject, *invalid.row_key));
   if (!stored.row) return value();
   TALLYMESH_TRY(const auto creator, tx.creator_of(stored));
   return value(tx.rules().mesh().parties.at(creator).name);
@@ -55,28 +55,29 @@ result<value, refusal> creator_name(transaction& tx, const activation_refusal& m
 
 /// Removes the record if its row is resolved. Otherwise records the row that it duplicates now,
 /// if any. Returns by how much the number of records has changed.
-result<std::int64_t, refusal> recheck_misfit(transaction& tx, const value_map& recorded) {
+result<std::int64_t, refusal> recheck_invalid_row(transaction& tx, const value_map& recorded) {
   const auto& proposal = text_in(recorded, "proposal");
-  TALLYMESH_TRY(const auto present, present_misfits(tx, recorded));
-  if (!present.empty()) return record_misfits(tx, proposal, present);
-  TALLYMESH_CHECK(tx.remove(misfits_table_name,
+  TALLYMESH_TRY(const auto present, present_invalid_rows(tx, recorded));
+  if (!present.empty()) return record_invalid_rows(tx, proposal, present);
+  TALLYMESH_CHECK(tx.remove(invalid_rows_table_name,
                             {proposal, text_in(recorded, "table"), *find(recorded, "id")}));
   return -1;
 }
 
 } // namespace
 
-result<std::int64_t, refusal> record_misfits(transaction& tx, const std::string& proposal,
-                                             const std::vector<activation_refusal>& rows) {
+result<std::int64_t, refusal> record_invalid_rows(transaction& tx, const std::string& proposal,
+                                                  const std::vector<activation_refusal>& rows) {
   std::int64_t added = 0;
   for (const auto& each : rows) {
     const auto id = raw_value(hash(digest_kind::row, *each.row_key));
-    TALLYMESH_TRY(const auto known, tx.get(misfits_table_name, {proposal, each.table, id}));
+    TALLYMESH_TRY(const auto known,
+                  tx.get(invalid_rows_table_name, {proposal, each.table, id}));
     if (known) continue;
     ++added;
     TALLYMESH_TRY(const auto creator, creator_name(tx, each));
     TALLYMESH_CHECK(tx.put(
-        misfits_table_name,
+        invalid_rows_table_name,
         make_row({{"cause", each.cause.empty() ? std::string(to_string(each.why)) : each.cause},
                   {"creator", creator},
                   {"detail", clipped(each.detail, 64)},
@@ -89,16 +90,17 @@ result<std::int64_t, refusal> record_misfits(transaction& tx, const std::string&
   return added;
 }
 
-result<remaining_misfits, refusal> recheck_misfits(transaction& tx, const value_map& progress) {
+result<remaining_invalid_rows, refusal> recheck_invalid_rows(transaction& tx,
+                                                             const value_map& progress) {
   const transaction::separate_gas budget(tx, step_gas + default_operation_gas);
   const auto end_gas = tx.gas_used() + step_gas;
-  const auto& misfits = *tx.rules().find_table(misfits_table_name);
-  TALLYMESH_TRY(const auto prefix, transaction::encode_prefix(misfits, misfits.key,
+  const auto& invalid_rows = *tx.rules().find_table(invalid_rows_table_name);
+  TALLYMESH_TRY(const auto prefix, transaction::encode_prefix(invalid_rows, invalid_rows.key,
                                                               {text_in(progress, "proposal")}));
   const auto* first = find(progress, "first_misfit");
   const auto& from = first == nullptr ? prefix : *first->as<bytes>();
-  remaining_misfits left{number_in(progress, "misfits"), from};
-  TALLYMESH_TRY(const auto page, tx.stored_rows(misfits, from, 4 * max_step_misfits));
+  remaining_invalid_rows left{number_in(progress, "misfits"), from};
+  TALLYMESH_TRY(const auto page, tx.stored_rows(invalid_rows, from, 4 * max_step_invalid_rows));
   const auto creator = tx.rules().mesh().index_of(text_in(progress, "deletes_misfits"));
   // Removed records leave their keys behind, and a scan pays for these. So `first` moves past
   // the resolved ones, and stops at the first that remains.
@@ -109,10 +111,11 @@ result<remaining_misfits, refusal> recheck_misfits(transaction& tx, const value_
     if (!stored.row) continue;
     TALLYMESH_TRY(const auto recorded, tx.decoded(*stored.row));
     if (creator) {
-      TALLYMESH_TRY(const bool has_deleted, delete_misfit(tx, recorded, *creator, end_gas));
+      TALLYMESH_TRY(const bool has_deleted,
+                    delete_invalid_row(tx, recorded, *creator, end_gas));
       left.has_changed = left.has_changed || has_deleted;
     }
-    TALLYMESH_TRY(const auto added, recheck_misfit(tx, recorded));
+    TALLYMESH_TRY(const auto added, recheck_invalid_row(tx, recorded));
     left.count += added;
     left.has_changed = left.has_changed || added != 0;
     is_resolved_so_far = is_resolved_so_far && added < 0;

@@ -15,7 +15,7 @@
 
 namespace tallymesh::maintenance {
 
-std::vector<duty> duties_of(node::context& context) {
+std::vector<task> tasks_of(node::context& context) {
   return {
       taking_part(context),  confirm_deliveries(),  background_work(context), certifying(),
       verify_proposals(),    publishing_keys(),     surveying_keys(context),  advance_changes(),

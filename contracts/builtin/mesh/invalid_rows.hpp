@@ -12,10 +12,10 @@ namespace tallymesh::contracts::lifecycle {
 constexpr std::string_view waiting_phase = "waiting";
 
 /// Returns how many of these rows were not recorded yet.
-result<std::int64_t, refusal> record_misfits(transaction& tx, const std::string& proposal,
-                                             const std::vector<activation_refusal>& rows);
+result<std::int64_t, refusal> record_invalid_rows(transaction& tx, const std::string& proposal,
+                                                  const std::vector<activation_refusal>& rows);
 
-struct remaining_misfits {
+struct remaining_invalid_rows {
   std::int64_t count = 0;
   bytes first;              ///< the key of `mesh.misfits` at which the next step begins
   bool has_changed = false; ///< false: the step would be useless
@@ -25,6 +25,7 @@ struct remaining_misfits {
 /// that one party has created, with its rows that refer to them. `progress`: a row of
 /// mesh.progress in waiting_phase. Refusals: block_full; wrong_state if `tx` has the contracts
 /// of another height.
-result<remaining_misfits, refusal> recheck_misfits(transaction& tx, const value_map& progress);
+result<remaining_invalid_rows, refusal> recheck_invalid_rows(transaction& tx,
+                                                             const value_map& progress);
 
 } // namespace tallymesh::contracts::lifecycle
