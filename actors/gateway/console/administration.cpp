@@ -19,6 +19,13 @@ std::string name_in(const value_map& arguments) {
   return name ? name->to_text() : "";
 }
 
+/// A permission that is not named here needs a bearer token.
+bool may_be_granted(contracts::permission kind) {
+  using contracts::permission;
+  return kind == permission::metrics || kind == permission::read || kind == permission::decrypt
+         || kind == permission::write;
+}
+
 /// Administrators are left alone, so a session can neither lock one out nor give itself a role.
 result<void> check_account(const query_context& context, const value_map& arguments) {
   static constexpr std::string_view allowed[] = {
@@ -30,9 +37,7 @@ result<void> check_account(const query_context& context, const value_map& argume
     if (const auto* scopes = find(arguments, name); scopes && scopes->as<value_list>())
       for (const auto& each : *scopes->as<value_list>())
         if (const auto granted = contracts::account_scope::from_text(each.to_text());
-            granted
-            && (granted->kind == contracts::permission::settle
-                || granted->kind == contracts::permission::erase))
+            granted && !may_be_granted(granted->kind))
           return refused("grant the scope " + granted->to_text());
   const auto* account = context.mesh().find_account(context.reader.home, name_in(arguments));
   if (account != nullptr && account->is_admin) return refused("change an administrator");
