@@ -95,6 +95,8 @@ private:
       }
     };
     keep(mapping_.answer);
+    for (const auto& transaction : mapping_.transactions)
+      if (transaction.answer) keep(*transaction.answer);
   }
 
   void expect(const configs::translation& texts) {

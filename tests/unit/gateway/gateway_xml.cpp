@@ -157,6 +157,18 @@ BOOST_AUTO_TEST_CASE(a_value_in_an_answer_is_exact_or_a_fault) {
   }
 }
 
+BOOST_AUTO_TEST_CASE(the_answer_of_a_transaction_can_repeat_an_element_of_the_message) {
+  const auto parsed =
+      configs::mapping::parse(replaced(*configs::read_file(folder + "interboss.toml"),
+                                       "<RspInfo>", "<Day>{Day}</Day><RspInfo>"),
+                              folder + "m.toml");
+  BOOST_TEST_REQUIRE(parsed.has_value(), parsed.error().context);
+  const xml::exchange given(parsed->messages(), "boss250", "", flat);
+  const auto answer = text::parse_xml(given.answer(xml::verdict_of(receipt{})).text);
+  BOOST_TEST_REQUIRE(answer.has_value(), answer.error().context);
+  BOOST_TEST(answer->child("SvcCont")->text.find("<Day>20261105</Day>") != std::string::npos);
+}
+
 BOOST_AUTO_TEST_CASE(an_answer_has_what_the_action_has_returned) {
   const auto parsed =
       configs::mapping::parse(replaced(*configs::read_file(folder + "interboss.toml"),
