@@ -731,6 +731,8 @@ bool environment::holds_erased() const {
 result<void> environment::sync() {
   return guarded([&] {
     const std::lock_guard one_at_a_time(writing_);
+    // Linux reports a lost write only once, so a second sync could succeed without the data.
+    if (failed_) throw failure{*failed_};
     if (const int code = mdb_env_sync(file_->env, 1)) give_up(describe_lmdb(code, "syncing"));
   });
 }

@@ -242,7 +242,8 @@ BOOST_AUTO_TEST_CASE(a_write_to_a_full_disk_fails_and_leaves_no_data) {
       return !x && x.error().code == errc::storage
              && x.error().context.find("the disk is full") != std::string::npos;
     };
-    const bool good = names_the_disk(failed) && names_the_disk(after) && kept && *kept;
+    const bool good = names_the_disk(failed) && names_the_disk(after)
+                      && names_the_disk((*store)->sync()) && kept && *kept;
     ::_exit(good ? 0 : 2);
   }
   int status = 0;
