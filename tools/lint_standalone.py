@@ -16,8 +16,16 @@ import shlex
 import subprocess
 import sys
 
-LARGE = {"boost/json.hpp", "boost/json/value.hpp", "boost/test/unit_test.hpp", "boost/container/small_vector.hpp",
-         "caf/all.hpp", "spdlog/spdlog.h", "filesystem", "functional"}
+LARGE = {
+    "boost/json.hpp",
+    "boost/json/value.hpp",
+    "boost/test/unit_test.hpp",
+    "boost/container/small_vector.hpp",
+    "caf/all.hpp",
+    "spdlog/spdlog.h",
+    "filesystem",
+    "functional",
+}
 MIN_GROUP = 3
 build, jobs, only = pathlib.Path(sys.argv[1]), int(sys.argv[2]), sys.argv[3]
 
@@ -54,7 +62,7 @@ commands = {}
 for entry in json.loads((build / "compile_commands.json").read_text("utf-8")):
     source, words = os.path.relpath(entry["file"]), shlex.split(entry["command"])
     if re.search(only, source) and not source.startswith(("build/", "../")):
-        commands.setdefault(source, words[:words.index("-o")])
+        commands.setdefault(source, words[: words.index("-o")])
 groups = collections.defaultdict(list)
 for source, words in commands.items():
     other_options = tuple(word for word in words if word.startswith(("-f", "-O", "-pthread", "-std")))

@@ -22,15 +22,21 @@ function forged(token, keys, { header = {}, claims = {}, foreign_key: foreignKey
   const parts = [header, claims].map((changes, i) => ({ ...JSON.parse(Buffer.from(token.split('.')[i], 'base64url')), ...changes }));
   const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
   const key = (foreignKey ? newKeys(parts[0].alg) : keys).privateKey;
-  const raw = header.alg === 'HS256' ? createHmac('sha256', keys.publicKey.export({ type: 'spki', format: 'pem' })).update(signed).digest()
-    : sign('sha256', Buffer.from(signed), { key, dsaEncoding: 'ieee-p1363' });
+  const raw =
+    header.alg === 'HS256'
+      ? createHmac('sha256', keys.publicKey.export({ type: 'spki', format: 'pem' }))
+          .update(signed)
+          .digest()
+      : sign('sha256', Buffer.from(signed), { key, dsaEncoding: 'ieee-p1363' });
   return `${signed}.${signature ?? raw.toString('base64url')}`;
 }
 
 function newProvider(algorithm) {
   const keys = newKeys(algorithm);
   const provider = new Provider(issuer, {
-    clients: [{ client_id: 'tallymesh', client_secret: clientSecret, redirect_uris: [redirectUri], id_token_signed_response_alg: algorithm }],
+    clients: [
+      { client_id: 'tallymesh', client_secret: clientSecret, redirect_uris: [redirectUri], id_token_signed_response_alg: algorithm },
+    ],
     jwks: { keys: [{ ...keys.privateKey.export({ format: 'jwk' }), kid: randomUUID() }] },
     pkce: { required: () => true },
     claims: { email: ['email', 'email_verified'] },

@@ -23,7 +23,9 @@ MOVING = {"/height", "/as_of"}  # of the state that a response shows
 def differences(recorded, now, with_values, path=""):
     if isinstance(recorded, dict) and isinstance(now, dict):
         for name in recorded:
-            yield from differences(recorded[name], now[name], with_values, f"{path}/{name}") if name in now else [f"{path}/{name} is missing"]
+            yield from differences(recorded[name], now[name], with_values, f"{path}/{name}") if name in now else [
+                f"{path}/{name} is missing"
+            ]
     elif isinstance(recorded, list) and isinstance(now, list) and not (with_values and len(recorded) != len(now)):
         for index, pair in enumerate(zip(recorded, now) if with_values else zip(recorded[:1], now)):
             yield from differences(*pair, with_values, f"{path}/{index}")
@@ -46,8 +48,10 @@ class Compatibility(unittest.TestCase):
     @contextmanager
     def running(self):
         self.mesh.tally("init", "spare", "--nodes", "hq")  # finds free ports
-        addresses = [dict.fromkeys(ADDRESS.findall(Path(name, "genesis.toml").read_text() + Path(name, "hq/node.toml").read_text()))
-                     for name in ("mesh", "spare")]
+        addresses = [
+            dict.fromkeys(ADDRESS.findall(Path(name, "genesis.toml").read_text() + Path(name, "hq/node.toml").read_text()))
+            for name in ("mesh", "spare")
+        ]
         free = dict(zip(*addresses, strict=True))
         for file in map(Path, ("mesh/genesis.toml", "mesh/hq/node.toml")):
             file.write_text(ADDRESS.sub(lambda found: free[found[0]], file.read_text()))

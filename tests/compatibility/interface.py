@@ -24,5 +24,9 @@ def interface(mesh):
     """Of a mesh whose node hq is running."""
     settings = json.loads(mesh.tally("shell", "hq", "-o", "json", "-c", "config"))["hq"]["values"]
     metrics = mesh.request("GET", "/metrics", mesh.bearer()).read().decode()
-    return {*command_names(mesh.programs, "tally"), *command_names(mesh.programs, "tallyd"),
-            *(f"setting {each['key']}" for each in settings), *(f"metric {name}" for name in re.findall(r"^# TYPE (.*)", metrics, re.M))}
+    return {
+        *command_names(mesh.programs, "tally"),
+        *command_names(mesh.programs, "tallyd"),
+        *(f"setting {each['key']}" for each in settings),
+        *(f"metric {name}" for name in re.findall(r"^# TYPE (.*)", metrics, re.M)),
+    }

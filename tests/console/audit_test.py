@@ -73,11 +73,26 @@ class Masking(Screen):
         self.assertEqual(self.decrypted(), [])
 
     def test_a_click_shows_one_row_and_is_recorded(self):
-        mesh.call("reconciliation.open", {"subject": "crm.customers", "height": mesh.get("/v1/status")["height"], "cause": "different",
-                                          "rows": 1, "keys": "A\\,1", "fields": "phone", "to": "coop"})
+        mesh.call(
+            "reconciliation.open",
+            {
+                "subject": "crm.customers",
+                "height": mesh.get("/v1/status")["height"],
+                "cause": "different",
+                "rows": 1,
+                "keys": "A\\,1",
+                "fields": "phone",
+                "to": "coop",
+            },
+        )
         discrepancy = mesh.get("/v1/discrepancies")["discrepancies"][0]["id"]
-        for screen, part in (("find?q=B", None), ("changes/crm.customers", None), ("table/crm.customers", "td"),
-                             ("record/crm.customers/A%2C1", ".sides > .cards"), (f"discrepancy/{discrepancy}", ".card")):
+        for screen, part in (
+            ("find?q=B", None),
+            ("changes/crm.customers", None),
+            ("table/crm.customers", "td"),
+            ("record/crm.customers/A%2C1", ".sides > .cards"),
+            (f"discrepancy/{discrepancy}", ".card"),
+        ):
             browser.go(screen)
             browser.find("main", MASK)
             self.assert_nothing_is_revealed()
@@ -133,9 +148,12 @@ class Masking(Screen):
 
     def test_a_comparison_uses_clear_values_and_shows_masks(self):
         content = f'id,phone\n"A,1",{OTHER}\nD,{PHONE}\n'
-        refusal = browser.run("""const rules = ['id', 'phone'].map((field) => ({field, column: field}));
+        refusal = browser.run(
+            """const rules = ['id', 'phone'].map((field) => ({field, column: field}));
           return import('/console/jobs.js').then((jobs) => jobs.runJob('compare', {table: 'crm.customers', rules}, {file: arguments[0]}))
-            .catch((failure) => failure.code)""", content)
+            .catch((failure) => failure.code)""",
+            content,
+        )
         self.assertEqual(refusal, "masked")
         (scratch / "own.csv").write_text(content)
         browser.go("compare")

@@ -20,8 +20,15 @@ class Browser:
     def __init__(self, directory):
         options = webdriver.ChromeOptions()
         # The sandbox works neither for root nor in most containers.
-        for each in ("--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-proxy-server",
-                     f"--user-data-dir={directory}/profile", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"):
+        for each in (
+            "--headless",
+            "--no-sandbox",
+            "--disable-gpu",
+            "--disable-dev-shm-usage",
+            "--no-proxy-server",
+            f"--user-data-dir={directory}/profile",
+            "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+        ):
             options.add_argument(each)
         options.set_capability("goog:loggingPrefs", {"browser": "WARNING"})
         options.ignore_local_proxy_environment_variables()
@@ -33,8 +40,7 @@ class Browser:
         self.resize(1366, 768)
 
     def resize(self, width, height):
-        self.command("Emulation.setDeviceMetricsOverride",
-                     {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False})
+        self.command("Emulation.setDeviceMetricsOverride", {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False})
 
     def open(self, url):
         """Loads a page, and returns the ms until it was usable."""
@@ -44,18 +50,26 @@ class Browser:
 
     def go(self, screen):
         """Opens a screen anew, and returns the ms until it was painted."""
-        return self.driver.execute_async_script(WHEN_READY + """
+        return self.driver.execute_async_script(
+            WHEN_READY
+            + """
           const [screen, done] = arguments;
           const go = (hash, next) => { addEventListener('hashchange', next, {once: true}); location.hash = hash; };
           go('#/between', () => {
             const began = performance.now();
             go('#/' + screen, () => whenReady((now) => done(now - began)));
-          });""", screen)
+          });""",
+            screen,
+        )
 
     def prefer(self, language, theme):
-        self.run("""const page = document.documentElement;
+        self.run(
+            """const page = document.documentElement;
                     if (!page.lang.startsWith(arguments[0])) document.getElementById('language').click();
-                    if (page.dataset.theme !== arguments[1]) document.getElementById('theme').click();""", language, theme)
+                    if (page.dataset.theme !== arguments[1]) document.getElementById('theme').click();""",
+            language,
+            theme,
+        )
 
     def texts(self, selector):
         return self.run("return Array.from(document.querySelectorAll(arguments[0]), (x) => x.innerText)", selector)
@@ -76,10 +90,12 @@ class Browser:
         """What axe-core finds serious or critical."""
         if not self.run("return 'axe' in window"):
             self.run((Path(__file__).parent / "vendor/axe.min.js").read_text())
-        return self.run("""
+        return self.run(
+            """
           return axe.run({resultTypes: ['violations'], preload: false})
             .then((all) => all.violations.filter((x) => ['serious', 'critical'].includes(x.impact))
-              .map((x) => `${x.id}: ${x.nodes[0].html} ${x.nodes[0].failureSummary}`));""")
+              .map((x) => `${x.id}: ${x.nodes[0].html} ${x.nodes[0].failureSummary}`));"""
+        )
 
     def pdf(self):
         return base64.b64decode(self.command("Page.printToPDF", {"preferCSSPageSize": True})["data"])

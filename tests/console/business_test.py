@@ -37,9 +37,26 @@ def catch_up():
 
 def store_orders(*orders):
     """Each is (province, number, state, when it was started)."""
-    mesh.call("orders.store", *({"table": "orders", "row": {
-        "province": province, "platform": province, "order_id": number, "subject": "cards", "state": state, "passed_on": False,
-        "steps": 1, "started_by": "hq", "started": started.isoformat()}} for province, number, state, started in orders))
+    mesh.call(
+        "orders.store",
+        *(
+            {
+                "table": "orders",
+                "row": {
+                    "province": province,
+                    "platform": province,
+                    "order_id": number,
+                    "subject": "cards",
+                    "state": state,
+                    "passed_on": False,
+                    "steps": 1,
+                    "started_by": "hq",
+                    "started": started.isoformat(),
+                },
+            }
+            for province, number, state, started in orders
+        ),
+    )
 
 
 def step(action, number, author, **arguments):
@@ -54,13 +71,19 @@ def confirm_all(party, author):
 def fill_mesh():
     mesh.call("settlement.define_currency", *({"currency": name, "decimals": 2, "limit": "900000000000000"} for name in ("CNY", "USD")))
     mesh.call("settlement.open_period", {"period": "2026-11"})
-    mesh.call("settlement.transfer", {"to": "jiangsu", "amount": "90071992547409.93"}, {"to": "shandong", "amount": "0.10"},
-              {"to": "jiangsu", "amount": "5", "currency": "USD"})
+    mesh.call(
+        "settlement.transfer",
+        {"to": "jiangsu", "amount": "90071992547409.93"},
+        {"to": "shandong", "amount": "0.10"},
+        {"to": "jiangsu", "amount": "5", "currency": "USD"},
+    )
     mesh.call("settlement.transfer", {"to": "shandong", "amount": "0.20"}, **JIANGSU)
     mesh.call("settlement.close_period", {"period": "2026-11"})
     mesh.call("settlement.open_period", {"period": ODD_PERIOD})
 
-    store_orders(("jiangsu", "first", "failed", MONTH), ("jiangsu", "last", "failed", BEFORE), ("jiangsu", "old", "new", MONTH - timedelta(days=900)))
+    store_orders(
+        ("jiangsu", "first", "failed", MONTH), ("jiangsu", "last", "failed", BEFORE), ("jiangsu", "old", "new", MONTH - timedelta(days=900))
+    )
     store_orders(*((f"p{i:03}", state, state, MONTH) for i in range(130) for state in STATES))  # more groups than a job returns
     mesh.call("orders.store", {"table": "routes", "row": {"province": "shandong", "platform": "mall", "system": "billing"}})
     step("start", "A-1", HQ, subject="an earlier order with the same number")
@@ -87,7 +110,9 @@ def setUpModule():
     mesh = Mesh(options.programs, scratch / "mesh")
     # An action cannot start an order in the past, so level 1 may also store orders here.
     source = (HERE.parents[1] / "contracts/library/orders.lua").read_text()
-    (scratch / "orders.lua").write_text(source.replace('index  = { {"state"},', 'store = { "level1" }, distribute = { "level1" }, index = { {"state"},'))
+    (scratch / "orders.lua").write_text(
+        source.replace('index  = { {"state"},', 'store = { "level1" }, distribute = { "level1" }, index = { {"state"},')
+    )
     (scratch / "parties.csv").write_text(PARTIES)
     mesh.tally("init", mesh.directory, "--parties", scratch / "parties.csv", "--contract", scratch / "orders.lua")
     unittest.addModuleCleanup(mesh.tally, "down", "--force")
@@ -100,8 +125,10 @@ def setUpModule():
 
 def figures(card):
     """The cells of a card's table, by the titles of their rows."""
-    rows = browser.run("return Array.from(arguments[0].querySelectorAll('tbody tr'), (row) => Array.from(row.children, (cell) => cell.innerText))",
-                       browser.find(".card", card))
+    rows = browser.run(
+        "return Array.from(arguments[0].querySelectorAll('tbody tr'), (row) => Array.from(row.children, (cell) => cell.innerText))",
+        browser.find(".card", card),
+    )
     return {title: cells for title, *cells in rows}
 
 
@@ -142,8 +169,10 @@ class Business(unittest.TestCase):
         self.open("business")
         Select(browser.find("select[aria-label=Province]")).select_by_value("jiangsu")
         browser.find("summary", "Figures of this chart").click()
-        self.assertEqual({month: cells[0] for month, cells in figures("when they were started").items()},
-                         {f"{MONTH:%B %Y}": "1", f"{BEFORE:%B %Y}": "1", "Earlier": "1"})
+        self.assertEqual(
+            {month: cells[0] for month, cells in figures("when they were started").items()},
+            {f"{MONTH:%B %Y}": "1", f"{BEFORE:%B %Y}": "1", "Earlier": "1"},
+        )
         open_figure("when they were started", f"{BEFORE:%B %Y}", 1)
         self.assertIn("last", self.listed_rows(1))
 
@@ -168,9 +197,16 @@ class Business(unittest.TestCase):
     def test_balances_are_exact_for_each_period_and_currency(self):
         self.open("business/balances")
         balances = {title.split()[0]: cells for title, cells in figures("Balance of each party").items()}
-        self.assertEqual(balances, {
-            "Owed": ["CN¥30.00", "CN¥90,071,992,547,410.03"], "hq": ["-CN¥30.00", "-CN¥90,071,992,547,410.03"],
-            "jiangsu": ["–", "CN¥90,071,992,547,409.73"], "mall": ["CN¥30.00", "–"], "shandong": ["–", "CN¥0.30"]})
+        self.assertEqual(
+            balances,
+            {
+                "Owed": ["CN¥30.00", "CN¥90,071,992,547,410.03"],
+                "hq": ["-CN¥30.00", "-CN¥90,071,992,547,410.03"],
+                "jiangsu": ["–", "CN¥90,071,992,547,409.73"],
+                "mall": ["CN¥30.00", "–"],
+                "shandong": ["–", "CN¥0.30"],
+            },
+        )
         Select(browser.find("select[aria-label=Currency]")).select_by_value("USD")
         browser.find("td", "-$5.00")
         open_figure("Balance of each party", "jiangsu", 2)
@@ -190,8 +226,16 @@ class Business(unittest.TestCase):
         self.open("record/orders.orders/shandong/mall/A-1")
         self.assertEqual(browser.texts(".timeline .step a"), ["Start", "Process", "Receive", "Answer", "File"])
         authors = [re.search(r"(Level \d)\W+(\S+)", text).groups() for text in browser.texts(".timeline .step small")]
-        self.assertEqual(authors, [("Level 1", "admin@hq"), ("Level 2", "admin@billing"), ("Level 3", "admin@mall"),
-                                   ("Level 3", "admin@mall"), ("Level 1", "admin@hq")])
+        self.assertEqual(
+            authors,
+            [
+                ("Level 1", "admin@hq"),
+                ("Level 2", "admin@billing"),
+                ("Level 3", "admin@mall"),
+                ("Level 3", "admin@mall"),
+                ("Level 1", "admin@hq"),
+            ],
+        )
         self.assertEqual(["later" in text for text in browser.texts(".timeline .when")], [False, True, True, True, True])
         self.assertRegex(browser.texts(".timeline .sent")[1], r"(?s)To confirm by .*mall\s+Confirmed")
         self.assertEqual(set(re.findall("hq|billing|shandong|mall", browser.find(".awaited").text)), {"hq", "shandong", "mall"})

@@ -82,7 +82,18 @@ class Differences(Clerk):
         file = scratch / "own.csv"
         file.write_text("\n".join(lines))
         catch_up()
-        words = ("reconcile", "billing.invoices", file, "--where", f"customer={customer}", "--node", "coop", "--open", "hq", "--attach-values")
+        words = (
+            "reconcile",
+            "billing.invoices",
+            file,
+            "--where",
+            f"customer={customer}",
+            "--node",
+            "coop",
+            "--open",
+            "hq",
+            "--attach-values",
+        )
         done = subprocess.run([mesh.programs / "tally", *words], env={"TALLYMESH_MESH": mesh.directory}, capture_output=True, text=True)
         self.assertEqual(done.returncode, 1, done.stderr)
         catch_up()
@@ -116,8 +127,13 @@ class Differences(Clerk):
             self.assertNotIn("采用", browser.texts(".heading")[0])
         browser.go("overview")
         browser.find(".line", "待 coop 复核")
-        self.assertEqual([invoice("A1"), invoice("A2")], [{"number": "A1", "customer": "K0", "amount": "1250.50", "paid": True},
-                                                          {"number": "A2", "customer": "K0", "amount": "80.00", "paid": False}])
+        self.assertEqual(
+            [invoice("A1"), invoice("A2")],
+            [
+                {"number": "A1", "customer": "K0", "amount": "1250.50", "paid": True},
+                {"number": "A2", "customer": "K0", "amount": "80.00", "paid": False},
+            ],
+        )
 
         self.log_in("coop", "li-na")
         browser.go("discrepancies")
@@ -168,15 +184,24 @@ class Differences(Clerk):
         self.assertEqual(shown(asked, "coop"), {})
         self.assertEqual(shown(self.ask("K2", *lines), "coop"), {})
         attach = {"id": asked["C1"], "subject": "billing.invoices", "row_key": b"C1\0".hex(), "values": '{"amount": "4711.25"}'}
-        sent = mesh.request("POST", "/v1/operations?wait=finalized", mesh.bearer("coop") | {"Content-Type": "application/json"},
-                            json.dumps({"contract": "reconciliation", "action": "attach", "arguments": attach}), "coop")
+        sent = mesh.request(
+            "POST",
+            "/v1/operations?wait=finalized",
+            mesh.bearer("coop") | {"Content-Type": "application/json"},
+            json.dumps({"contract": "reconciliation", "action": "attach", "arguments": attach}),
+            "coop",
+        )
         self.assertEqual(json.load(sent)["result"], "not_found")
         wait_for(lambda: not on_disk("4711.25"))
 
     def test_a_session_cannot_hide_another_step_in_a_correction(self):
         response = mesh.request("POST", "/v1/session", {**mesh.bearer(), "Sec-Fetch-Site": "same-origin"})
-        headers = {"Cookie": response.headers["Set-Cookie"].split(";")[0], "Tallymesh-Proof": json.load(response)["proof"],
-                   "Sec-Fetch-Site": "same-origin", "Content-Type": "application/json"}
+        headers = {
+            "Cookie": response.headers["Set-Cookie"].split(";")[0],
+            "Tallymesh-Proof": json.load(response)["proof"],
+            "Sec-Fetch-Site": "same-origin",
+            "Content-Type": "application/json",
+        }
         link = {"contract": "reconciliation", "action": "link", "arguments": {"id": "0" * 32, "operations": "0" * 32}}
         erase = {"contract": "billing", "action": "erase", "arguments": {"table": "invoices", "key": ["X"], "reason": "?"}}
         refused = mesh.request("POST", "/v1/operations", headers, json.dumps({"steps": [erase, link]}))
@@ -232,7 +257,9 @@ class Documents(Clerk):
         store("invoices", *({"number": f"P{i}", "customer": "K5", "amount": "5"} for i in range(3)))
         self.log_in("hq", "wang")
         browser.resize(390, 664)  # what a phone's browser leaves of 844 pixels
-        shows_a_row = lambda: self.assertLess(browser.run("return document.querySelector('tbody tr').getBoundingClientRect().bottom"), 664 - 80)
+        shows_a_row = lambda: self.assertLess(
+            browser.run("return document.querySelector('tbody tr').getBoundingClientRect().bottom"), 664 - 80
+        )
         browser.go("table/billing.invoices")
         shows_a_row()
         self.click("button", "筛选条件")
@@ -260,8 +287,14 @@ class Documents(Clerk):
         self.check_screen()
         text = printed()
         when = r"·\d{4}年\d+月\d+日GMT\+8\d\d:\d\d:\d\d"
-        for each in (*COMPANIES.values(), "账期2026-11", "hq应付coop¥1,034.50", f"coop确认人li-na@coop{when}", f"hq确认人wang@hq王芳{when}",
-                     f"打印人：wang@hq王芳{when}"):
+        for each in (
+            *COMPANIES.values(),
+            "账期2026-11",
+            "hq应付coop¥1,034.50",
+            f"coop确认人li-na@coop{when}",
+            f"hq确认人wang@hq王芳{when}",
+            f"打印人：wang@hq王芳{when}",
+        ):
             self.assertRegex(text, each)
         self.assertNotIn("尚未生效", text)
         wait_for(lambda: "proof" in mesh.get("/v1/tables/settlement.statements/rows/2026-11,CNY,coop,hq/proof"))
@@ -277,7 +310,14 @@ class Documents(Clerk):
 class Wording(Clerk):
     def test_no_screen_tells_a_clerk_to_run_a_command(self):
         self.log_in("hq", "wang")
-        for screen in ("proposals", "syncs", "account/wang", "membership/add_node/none/00", "record/billing.customers/K0", "table/deeds.deeds"):
+        for screen in (
+            "proposals",
+            "syncs",
+            "account/wang",
+            "membership/add_node/none/00",
+            "record/billing.customers/K0",
+            "table/deeds.deeds",
+        ):
             browser.go(screen)
             self.assertNotRegex(browser.texts("body")[0], "tally |命令", screen)
         self.click("button", "新增记录")

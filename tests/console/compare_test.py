@@ -23,17 +23,32 @@ HERE = Path(__file__).resolve().parent
 SCRIPT = "<img src=x onerror=alert(1)>"
 STATES = {"new": "新建", "done": "已完成", "void": "已作废"}
 TITLES = ["订单号", "客户", "状态", "金额", "下单时间", "已付款"]
-ORDERS = [{"number": f"D{i:05}", "customer": ["华北物资", "东方贸易", "长江电器"][i % 3], "state": ["new", "done"][i % 2],
-           "amount": f"{1000 + 7 * i}.{i % 100:02}", "paid": i % 4 == 0, "cost": "1.00",
-           "placed": (datetime(2026, 11, 1) + timedelta(minutes=7 * i)).isoformat() + "Z"} for i in range(5000)]
+ORDERS = [
+    {
+        "number": f"D{i:05}",
+        "customer": ["华北物资", "东方贸易", "长江电器"][i % 3],
+        "state": ["new", "done"][i % 2],
+        "amount": f"{1000 + 7 * i}.{i % 100:02}",
+        "paid": i % 4 == 0,
+        "cost": "1.00",
+        "placed": (datetime(2026, 11, 1) + timedelta(minutes=7 * i)).isoformat() + "Z",
+    }
+    for i in range(5000)
+]
 PLACED = "2026-11-05T00:30:00.000Z"
 
 
 def exported(order):
     """As a Chinese system writes an order."""
     local = datetime.fromisoformat(order["placed"][:-1]) + timedelta(hours=8)
-    return [order["number"], order["customer"], STATES[order["state"]], f"{Decimal(order['amount']):,}",
-            f"{local.year}/{local.month}/{local.day} {local.hour}:{local.minute:02}", "是" if order["paid"] else "否"]
+    return [
+        order["number"],
+        order["customer"],
+        STATES[order["state"]],
+        f"{Decimal(order['amount']):,}",
+        f"{local.year}/{local.month}/{local.day} {local.hour}:{local.minute:02}",
+        "是" if order["paid"] else "否",
+    ]
 
 
 def write_csv(name, rows, encoding="gb18030"):
@@ -57,13 +72,22 @@ def write_workbook(name, sheets):
     """`sheets` has the XML of the rows by name. Style 1 is a date with a time."""
     space, links = "http://schemas.openxmlformats.org/", "officeDocument/2006/relationships"
     main = f'xmlns="{space}spreadsheetml/2006/main" xmlns:r="{space}{links}"'
-    related = lambda *parts: f'<Relationships xmlns="{space}package/2006/relationships">' + "".join(
-        f'<Relationship Id="r{i}" Type="{space}{links}/{kind}" Target="{part}"/>' for i, (kind, part) in enumerate(parts)) + "</Relationships>"
+    related = (
+        lambda *parts: f'<Relationships xmlns="{space}package/2006/relationships">'
+        + "".join(f'<Relationship Id="r{i}" Type="{space}{links}/{kind}" Target="{part}"/>' for i, (kind, part) in enumerate(parts))
+        + "</Relationships>"
+    )
     with zipfile.ZipFile(scratch / name, "w", zipfile.ZIP_DEFLATED) as book:
         book.writestr("_rels/.rels", related(("officeDocument", "xl/workbook.xml")))
-        book.writestr("xl/_rels/workbook.xml.rels", related(*(("worksheet", f"{i}.xml") for i in range(len(sheets))), ("styles", "styles.xml")))
-        book.writestr("xl/workbook.xml", f"<workbook {main}><sheets>" + "".join(
-            f'<sheet name="{x}" sheetId="{i + 1}" r:id="r{i}"/>' for i, x in enumerate(sheets)) + "</sheets></workbook>")
+        book.writestr(
+            "xl/_rels/workbook.xml.rels", related(*(("worksheet", f"{i}.xml") for i in range(len(sheets))), ("styles", "styles.xml"))
+        )
+        book.writestr(
+            "xl/workbook.xml",
+            f"<workbook {main}><sheets>"
+            + "".join(f'<sheet name="{x}" sheetId="{i + 1}" r:id="r{i}"/>' for i, x in enumerate(sheets))
+            + "</sheets></workbook>",
+        )
         book.writestr("xl/styles.xml", f'<styleSheet {main}><cellXfs><xf numFmtId="0"/><xf numFmtId="22"/></cellXfs></styleSheet>')
         for i, rows in enumerate(sheets.values()):
             book.writestr(f"xl/{i}.xml", f"<worksheet {main}><sheetData>{rows}</sheetData></worksheet>")
@@ -107,6 +131,7 @@ def setUpModule():
 
 class Clerk(unittest.TestCase):
     """li-na at the node coop."""
+
     clicks = 0
 
     def setUp(self):
@@ -161,13 +186,15 @@ class Clerk(unittest.TestCase):
 
     def lose_next_result(self):
         """The job runs to its end, but the page does not get its result."""
-        browser.run("""const real = fetch;
+        browser.run(
+            """const real = fetch;
                        window.fetch = async (path, options) => {
                          if (!path.startsWith('/v1/jobs/')) return real(path, options);
                          window.fetch = real;
                          await (await real(path, options)).text();
                          throw new TypeError('lost');
-                       };""")
+                       };"""
+        )
 
     def check_screen(self):
         """Accessible, all in Chinese, and no wider than a phone."""
@@ -190,8 +217,9 @@ class Comparing(Clerk):
         self.check_screen()
         self.assertRegex(self.compare(), "(?s)有 20 条记录不一致.*文件 5,000 条，链上 5,000 条，其中 4,982 条一致")
         total = sum(Decimal(x["amount"]) for x in ORDERS)
-        self.assertEqual(browser.texts("td")[:8], ["金额", f"{total + Decimal('110.11'):,}", f"{total:,}", "110.11",
-                                                   "金额：取值不同", "11", "状态：取值不同", "5"])
+        self.assertEqual(
+            browser.texts("td")[:8], ["金额", f"{total + Decimal('110.11'):,}", f"{total:,}", "110.11", "金额：取值不同", "11", "状态：取值不同", "5"]
+        )
         self.assertRegex(browser.texts(".difference")[0], r"(?s)D00001.*第 3 行.*已作废.*已完成.*admin@hq.*\d+年")
         self.click("button", "询问合作方")
         self.check_screen()
@@ -235,10 +263,12 @@ class Comparing(Clerk):
 
     def test_a_dropped_file_is_asked_about_without_values_at_whoever_changed_a_row(self):
         store_returns("drop", "R1")
-        browser.run("""const dataTransfer = new DataTransfer();
+        browser.run(
+            """const dataTransfer = new DataTransfer();
                        dataTransfer.items.add(new File([arguments[0]], 'drop.csv'));
                        document.querySelector('.drop').dispatchEvent(new DragEvent('drop', {dataTransfer}));""",
-                    "Return number,Customer,Amount\nR1,drop,77\nR2,drop,1\n")
+            "Return number,Customer,Amount\nR1,drop,77\nR2,drop,1\n",
+        )
         self.settle()
         self.compare("drop")
         self.click("button", "询问合作方")
@@ -269,8 +299,15 @@ class Comparing(Clerk):
 
     def test_menus_correct_the_mapping_and_the_next_file_has_it(self):
         store_returns("menus", "M1", amount="1234.50", due="2026-02-01")
-        file = write_csv("erp.csv", [["导出"], ["甲", "客户", "乙", "金额", "下单时间", "交付日期", "成本", "丙"],
-                                     ["M1", "menus", "待处理", "1.234,50", "2026-11-05 00:30", "01/02/2026", "3", "x"]], "utf-8")
+        file = write_csv(
+            "erp.csv",
+            [
+                ["导出"],
+                ["甲", "客户", "乙", "金额", "下单时间", "交付日期", "成本", "丙"],
+                ["M1", "menus", "待处理", "1.234,50", "2026-11-05 00:30", "01/02/2026", "3", "x"],
+            ],
+            "utf-8",
+        )
         self.choose(file)
         self.pick("header", "2")
         browser.find(".notice", "请选择要比对的数据表")
@@ -296,9 +333,14 @@ class Comparing(Clerk):
     def test_a_sheet_of_a_workbook_is_compared_and_its_unreadable_cells_are_named(self):
         store_returns("book", "B1", "B2", "B3", amount="0.30")
         time = f'<c s="1"><v>{46331 + 8.5 / 24}</v></c>'
-        rows = sheet_row("十一月退货") + sheet_row("退货单号", "客户", "金额\n（元）", "下单时间") + "".join(
-            sheet_row(number, "book", amount, time) for number, amount in
-            (("B1", f"<c><v>{0.1 + 0.2}</v></c>"), ("B2", '<c t="e"><v>#N/A</v></c>'), ("B3", "三角")))
+        rows = (
+            sheet_row("十一月退货")
+            + sheet_row("退货单号", "客户", "金额\n（元）", "下单时间")
+            + "".join(
+                sheet_row(number, "book", amount, time)
+                for number, amount in (("B1", f"<c><v>{0.1 + 0.2}</v></c>"), ("B2", '<c t="e"><v>#N/A</v></c>'), ("B3", "三角"))
+            )
+        )
         self.choose(write_workbook("book.xlsx", {"封面": "", "明细": rows}))
         self.assertEqual(self.picked("sheet"), ["明细"])
         self.pick("sheet", "封面")
@@ -313,9 +355,15 @@ class Comparing(Clerk):
 
     def test_a_summary_before_the_rows_is_not_compared(self):
         store_returns("summary", "S1")
-        self.choose(write_workbook("summary.xlsx", {
-            "汇总": sheet_row("客户", "金额", "状态") + sheet_row("summary", "10.00", "new"),
-            "明细": sheet_row("退货单号", "客户", "金额") + sheet_row("S1", "summary", "10.00")}))
+        self.choose(
+            write_workbook(
+                "summary.xlsx",
+                {
+                    "汇总": sheet_row("客户", "金额", "状态") + sheet_row("summary", "10.00", "new"),
+                    "明细": sheet_row("退货单号", "客户", "金额") + sheet_row("S1", "summary", "10.00"),
+                },
+            )
+        )
         self.pick("table", "trade.returns")
         wait_for(lambda: self.picked("sheet") == ["明细"])
 
@@ -329,7 +377,9 @@ class Comparing(Clerk):
 
     def test_the_clerk_says_whether_a_last_line_with_the_sum_is_a_footer(self):
         store_returns("trailer", "T1", "T2")
-        self.choose(write_csv("trailer.csv", [["退货单号", "客户", "金额"], ["T1", "trailer", "10"], ["T2", "trailer", "10"], ["共2笔", "trailer", "20"]]))
+        self.choose(
+            write_csv("trailer.csv", [["退货单号", "客户", "金额"], ["T1", "trailer", "10"], ["T2", "trailer", "10"], ["共2笔", "trailer", "20"]])
+        )
         self.compare("trailer")
         browser.find(".difference", "在“末尾几行”中指明")
         for choice, outcome in (("1", "(?s)一致，共 2 条记录.*第 4 行（.共2笔.，与明细相符）"), ("records", "文件 3 条，链上 2 条")):
@@ -339,7 +389,13 @@ class Comparing(Clerk):
 
     def test_an_export_equals_its_table_in_both_formats_and_any_zone(self):
         memos = ["", " ", "=1+1", "'=1", "-5", "a\u200bb\r", "x\r\ny", "1.1E+17", "#TEXT:%41", "_x0041_"]
-        times = ["2026-10-25T00:30:00Z", "2026-10-25T01:30:00Z", "2026-11-05T00:30:00.000001Z", "1850-01-01T00:00:00Z", "2026-06-30T22:00:00Z"]
+        times = [
+            "2026-10-25T00:30:00Z",
+            "2026-10-25T01:30:00Z",
+            "2026-11-05T00:30:00.000001Z",
+            "1850-01-01T00:00:00Z",
+            "2026-06-30T22:00:00Z",
+        ]
         for i, memo in enumerate(memos):
             store_returns("trip", f"00{i}", memo=memo, placed=times[i % 5], paid=i % 2 == 0, due="2026-02-01")
         store_returns("trip", "合计", amount="92233720368547758.07")
@@ -376,8 +432,22 @@ class Storing(Clerk):
         mesh.tally("erase", "trade.returns", "S9", "--reason", "request")
         store_returns("store", "S5")  # waits for coop
         line = lambda number, amount: [number, "store", "新建", amount, "2026/11/5 8:30"]
-        self.choose(write_csv("store.csv", [["退货单号", *TITLES[1:5]], line("S1", "11"), line("S2", "12"), line("S3", "13.005"), line("S4", "14"),
-                                            line("S4", "15"), line("S6", "16"), line("S7", "17"), line("S9", "19")]))
+        self.choose(
+            write_csv(
+                "store.csv",
+                [
+                    ["退货单号", *TITLES[1:5]],
+                    line("S1", "11"),
+                    line("S2", "12"),
+                    line("S3", "13.005"),
+                    line("S4", "14"),
+                    line("S4", "15"),
+                    line("S6", "16"),
+                    line("S7", "17"),
+                    line("S9", "19"),
+                ],
+            )
+        )
         browser.find(".notice", "请选择数字格式")  # 13.005 is not silently 13005
         self.pick("decimal", ".")
         self.compare("store")
@@ -431,10 +501,17 @@ class Refusals(Clerk):
         with zipfile.ZipFile(other_zip, "w") as archive:
             archive.writestr("a.txt", "a")
             archive.writestr("b.txt", "b")
-        for content, text in ((bomb, "解压后体积异常庞大"), (bomb[:500], "已损坏或不完整"), (other_zip.getvalue(), "不是 Excel 工作簿"),
-                              (b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "旧版"), (b"<html>", "不是 Excel 工作簿"), (b"", "文件是空的"),
-                              (gzip.compress(b"a\n1\n")[:-4], "压缩包已损坏"),
-                              (b"a,b\n\xff\xff,\x81\n", "无法确定文件编码"), (b"a,a\n1,2\n", "不重复的标题")):
+        for content, text in (
+            (bomb, "解压后体积异常庞大"),
+            (bomb[:500], "已损坏或不完整"),
+            (other_zip.getvalue(), "不是 Excel 工作簿"),
+            (b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "旧版"),
+            (b"<html>", "不是 Excel 工作簿"),
+            (b"", "文件是空的"),
+            (gzip.compress(b"a\n1\n")[:-4], "压缩包已损坏"),
+            (b"a,b\n\xff\xff,\x81\n", "无法确定文件编码"),
+            (b"a,a\n1,2\n", "不重复的标题"),
+        ):
             with self.subTest(text):
                 if content is bomb and "not optimised" in mesh.tally("--version"):
                     self.skipTest("this build reaches the time limit of a job first; tools/test release checks it")
@@ -448,9 +525,11 @@ class Refusals(Clerk):
         browser.find("button:disabled", "开始比对")
 
     def test_a_node_without_jobs_says_why_and_takes_no_file(self):
-        browser.run("""const real = fetch;
+        browser.run(
+            """const real = fetch;
                        window.fetch = async (path, options) =>
-                         path === '/v1/jobs' ? Response.json({off: {code: 'no_sandbox'}}) : real(path, options);""")
+                         path === '/v1/jobs' ? Response.json({off: {code: 'no_sandbox'}}) : real(path, options);"""
+        )
         browser.go("overview")
         browser.find("[role=alert]", "无法隔离任务")
         self.assertEqual(browser.texts("[type=file]"), [])
@@ -463,8 +542,13 @@ class Refusals(Clerk):
 
     def upload(self, kind, path, fields=("number", "customer", "amount"), **request):
         """The result of a job for the returns of one customer, whose name is that of the file."""
-        request = {"name": path.name, "table": "trade.returns", "where": [{"field": "customer", "value": path.stem}],
-                   "rules": [{"field": x, "column": x} for x in fields], **request}
+        request = {
+            "name": path.name,
+            "table": "trade.returns",
+            "where": [{"field": "customer", "value": path.stem}],
+            "rules": [{"field": x, "column": x} for x in fields],
+            **request,
+        }
         body = json.dumps(request).encode() + b"\n" + path.read_bytes()
         last = json.loads(mesh.request("POST", f"/v1/jobs/{kind}", mesh.bearer(account="wang"), body).read().splitlines()[-1])
         self.assertIn("result", last)
@@ -473,7 +557,9 @@ class Refusals(Clerk):
     def test_the_residue_of_a_subtraction_is_no_difference_but_a_third_decimal_is(self):
         store_returns("residue", "R1", "R2", "R3", amount="46.63")
         rows = sheet_row("number", "customer", "amount") + "".join(
-            sheet_row(f"R{i + 1}", "residue", f"<c><v>{x}</v></c>") for i, x in enumerate(("46.63000000000102", "46.6299999999974", "46.631")))
+            sheet_row(f"R{i + 1}", "residue", f"<c><v>{x}</v></c>")
+            for i, x in enumerate(("46.63000000000102", "46.6299999999974", "46.631"))
+        )
         result = self.upload("compare", write_workbook("residue.xlsx", {"a": rows}))
         self.assertEqual([x["key"] for x in result["rows"]], [["R3"]])
 
@@ -485,8 +571,10 @@ class Refusals(Clerk):
         store("fees", {"id": "F1", "coin": "CNY", "fee": "1"})
         self.assertEqual(totals(("id", "fee"), ["F1", "3"]), [("CNY", "3.00", "1.00", "2.00")])
         store("fees", {"id": "F2", "coin": "JPY", "fee": "500"})
-        self.assertEqual(totals(("id", "coin", "fee"), ["F1", "CNY", "1"], ["F2", "USD", "500"]),
-                         [("CNY", "1.00", "1.00", "0.00"), ("JPY", "0.00", "500.00", "-500.00"), ("USD", "500.00", "0.00", "500.00")])
+        self.assertEqual(
+            totals(("id", "coin", "fee"), ["F1", "CNY", "1"], ["F2", "USD", "500"]),
+            [("CNY", "1.00", "1.00", "0.00"), ("JPY", "0.00", "500.00", "-500.00"), ("USD", "500.00", "0.00", "500.00")],
+        )
         self.assertEqual([x[3] for x in totals(("id", "fee"), ["F1", "1"], ["F2", "500"])], [None, None])
 
     def test_a_point_that_can_separate_thousands_is_asked_about(self):
@@ -496,7 +584,11 @@ class Refusals(Clerk):
     def test_rows_without_key_and_texts_that_an_export_changed_are_not_stored(self):
         store_returns("export", "T1", "T2", memo="+86 138")
         fields = ("number", "customer", "amount", "memo")
-        path = write_csv("export.csv", [fields, ["T1", "export", "10", "'+86 138"], ["T2", "export", "10", "a\ufffdb"], ["", "export", "20", ""]], "utf-8")
+        path = write_csv(
+            "export.csv",
+            [fields, ["T1", "export", "10", "'+86 138"], ["T2", "export", "10", "a\ufffdb"], ["", "export", "20", ""]],
+            "utf-8",
+        )
         result = self.upload("compare", path, fields)
         self.assertNotIn("40.00", json.dumps(result["totals"]))
         plan = self.upload("store", path, fields, height=result["height"])

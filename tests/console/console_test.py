@@ -26,6 +26,7 @@ ROOT = HERE.parent.parent
 WEB = ROOT / "actors/gateway/console/web"
 NODES = ["hq", "coop", "platform", "service"]
 
+
 def discrepancy_id(operation):
     """Of the discrepancy that admin@coop opens with this operation."""
     parts = b"".join(len(x).to_bytes(4, "little") + x for x in (b"admin@coop", bytes.fromhex(operation)))
@@ -37,13 +38,28 @@ ASKED = discrepancy_id(ASKING)
 
 # Each screen, and something that it must show in both languages.
 SCREENS = {
-    "overview": "shop.items", "mesh": "platform", "partner/coop": "coop", "find": "items", "find?q=A": "A-1",
-    "table/shop.items": "A-1", "changes/deeds.deeds": "admin@hq", "record/shop.items/A-1": "shop.recount",
-    "business": "coop", "business/balances": "635.50",
-    "deliveries": "A-1", "statements": "625.00", "statement/2026-11/CNY/hq/platform": "7.50",
-    "discrepancies": "shop.items", f"discrepancy/{ASKED}": "A-1", f"operation/{RECOUNTED}": "shop.recount",
-    "copies": "tally sync", "block/1": "1", "proposals": "admin@hq", "accounts": "clerk",
-    "table/shop.orders": "1,234.50", "record/shop.orders/20261105": "1,234.50",
+    "overview": "shop.items",
+    "mesh": "platform",
+    "partner/coop": "coop",
+    "find": "items",
+    "find?q=A": "A-1",
+    "table/shop.items": "A-1",
+    "changes/deeds.deeds": "admin@hq",
+    "record/shop.items/A-1": "shop.recount",
+    "business": "coop",
+    "business/balances": "635.50",
+    "deliveries": "A-1",
+    "statements": "625.00",
+    "statement/2026-11/CNY/hq/platform": "7.50",
+    "discrepancies": "shop.items",
+    f"discrepancy/{ASKED}": "A-1",
+    f"operation/{RECOUNTED}": "shop.recount",
+    "copies": "tally sync",
+    "block/1": "1",
+    "proposals": "admin@hq",
+    "accounts": "clerk",
+    "table/shop.orders": "1,234.50",
+    "record/shop.orders/20261105": "1,234.50",
     "proof/shop.items/A-1": RECOUNTED,
 }
 
@@ -53,27 +69,48 @@ def report(what):
 
 
 def ask_hq(operation):
-    mesh.call("reconciliation.open", {"subject": "shop.items", "height": 1, "cause": "only in yours", "rows": 1, "keys": "A-1",
-                                      "to": "hq"}, node="coop", id=operation)
+    mesh.call(
+        "reconciliation.open",
+        {"subject": "shop.items", "height": 1, "cause": "only in yours", "rows": 1, "keys": "A-1", "to": "hq"},
+        node="coop",
+        id=operation,
+    )
 
 
 def fill_mesh():
     mesh.tally("account", "add", "clerk", "--scope", mesh.ALL_SCOPES, "--save")
     mesh.tally("account", "key", scratch / "admin.key")
     mesh.tally("account", "rekey", "admin", "--key", scratch / "admin.key.pub")
-    mesh.tally("call", "deeds", "store", "--json", '{"table": "deeds", "row": {"id": "1", "owner": "hq"}}',
-               "--sign-with", scratch / "admin.key")
+    mesh.tally(
+        "call", "deeds", "store", "--json", '{"table": "deeds", "row": {"id": "1", "owner": "hq"}}', "--sign-with", scratch / "admin.key"
+    )
     mesh.store("items", {"id": "A-1", "count": 1})
     mesh.call("shop.recount", {"id": "A-1", "count": 2}, id=RECOUNTED)
     mesh.tally("delivery", "send", "shop.items", "A-1", "--to", "hq", "--to", "coop", "--deadline", "1")
-    mesh.store("orders", {"number": 20261105, "state": "new", "amount": "1234.50", "placed": "2026-11-05T16:30:00Z",
-                          "due": "2026-11-30", "paid": False, "phone": "13800138000", "cost": "9", "card": "6222"})
+    mesh.store(
+        "orders",
+        {
+            "number": 20261105,
+            "state": "new",
+            "amount": "1234.50",
+            "placed": "2026-11-05T16:30:00Z",
+            "due": "2026-11-30",
+            "paid": False,
+            "phone": "13800138000",
+            "cost": "9",
+            "card": "6222",
+        },
+    )
     mesh.store("notes", {"id": "N-1"})
     mesh.tally("delivery", "send", "shop.notes", "N-1", "--to", "platform", "--deadline", "1")
     mesh.call("settlement.define_currency", {"currency": "CNY", "decimals": 2, "limit": "1000000"})
     mesh.call("settlement.open_period", {"period": "2026-11"})
-    mesh.call("settlement.transfer", *({"to": "coop", "amount": "1.25", "reference": f"R-{i:03}"} for i in range(500)),
-              {"to": "platform", "amount": "7.50"}, {"to": "service", "amount": "3"})
+    mesh.call(
+        "settlement.transfer",
+        *({"to": "coop", "amount": "1.25", "reference": f"R-{i:03}"} for i in range(500)),
+        {"to": "platform", "amount": "7.50"},
+        {"to": "service", "amount": "3"},
+    )
     mesh.call("settlement.close_period", {"period": "2026-11"})
     ask_hq(ASKING)
     mesh.call("mesh.propose_freeze", {"contract": "deeds"})
@@ -114,8 +151,12 @@ class Requests(unittest.TestCase):
 
     def test_a_write_needs_the_origin_of_the_console(self):
         cookie = self.log_in()
-        for foreign in ({}, {"Origin": "http://evil.example"}, {"Origin": f"http://{mesh.address('coop')}"},
-                        {"Sec-Fetch-Site": "same-site"}):
+        for foreign in (
+            {},
+            {"Origin": "http://evil.example"},
+            {"Origin": f"http://{mesh.address('coop')}"},
+            {"Sec-Fetch-Site": "same-site"},
+        ):
             self.assertEqual(self.status("POST", "/v1/operations", cookie | foreign), 403, foreign)
             self.assertEqual(self.status("POST", "/v1/session", mesh.bearer() | foreign), 403, foreign)
         self.assertEqual(self.status("DELETE", "/v1/session", cookie | {"Origin": f"http://{mesh.address()}"}), 200)
@@ -154,12 +195,20 @@ class Requests(unittest.TestCase):
         for action, arguments in (("set_budget", budget), ("move_node", move), ("rekey_node", rekey)):
             mesh.call(f"mesh.{action}", arguments, node="coop")
         for action, arguments in (
-                ("add_account", {"name": "thief", "admin": True}), ("add_account", {"name": "thief", "key": key}),
-                ("change_account", {"name": "clerk", "key": key}), ("change_account", {"name": "clerk", "admit": "coop"}),
-                ("change_account", {"name": "clerk", "bytes_per_day": 1}), ("change_account", {"name": "admin", "active": False}),
-                ("change_account", {"name": "admin", "grant": ["audit"]}), ("propose_freeze", {"contract": "shop"}),
-                ("set_budget", budget | {"bytes_per_day": 1 << 20}), ("remove_node", {"name": "coop"}),
-                ("move_node", move), ("rekey_node", rekey), ("upgrade_vm", {"version": "mesh version 2, x", "prices": key})):
+            ("add_account", {"name": "thief", "admin": True}),
+            ("add_account", {"name": "thief", "key": key}),
+            ("change_account", {"name": "clerk", "key": key}),
+            ("change_account", {"name": "clerk", "admit": "coop"}),
+            ("change_account", {"name": "clerk", "bytes_per_day": 1}),
+            ("change_account", {"name": "admin", "active": False}),
+            ("change_account", {"name": "admin", "grant": ["audit"]}),
+            ("propose_freeze", {"contract": "shop"}),
+            ("set_budget", budget | {"bytes_per_day": 1 << 20}),
+            ("remove_node", {"name": "coop"}),
+            ("move_node", move),
+            ("rekey_node", rekey),
+            ("upgrade_vm", {"version": "mesh version 2, x", "prices": key}),
+        ):
             self.assertIn("a session cannot", send(admin, action, **arguments).get("detail", ""), (action, arguments))
         self.assertEqual([send(admin, "change_account", **x)["status"] for x in ({}, {"name": []})], [422, 422])
         self.assertEqual(send(self.log_in("clerk"), "set_budget", **budget)["result"], "forbidden")
@@ -185,8 +234,11 @@ class Requests(unittest.TestCase):
         self.assertEqual(next(line for line in stream if line.startswith(b"event")), b"event: error\n")
 
     def test_keys_and_actions_need_the_right_to_read(self):
-        for path, secret in (("/v1/lateness", "N-1"), ("/v1/tables/shop.notes/rows/N-1/deliveries", "platform"),
-                             (f"/v1/operations/{RECOUNTED}/trace?calls=true", "recount")):
+        for path, secret in (
+            ("/v1/lateness", "N-1"),
+            ("/v1/tables/shop.notes/rows/N-1/deliveries", "platform"),
+            (f"/v1/operations/{RECOUNTED}/trace?calls=true", "recount"),
+        ):
             self.assertIn(secret, str(mesh.get(path)))
             self.assertNotIn(secret, str(mesh.get(path, account="clerk")))
 
@@ -204,8 +256,12 @@ class Requests(unittest.TestCase):
 
     def test_the_latency_of_operations_is_a_metric(self):
         store = {"contract": "shop", "action": "store", "arguments": {"table": "notes", "row": {"id": "N-4"}}}
-        mesh.request("POST", "/v1/operations?wait=finalized", mesh.bearer() | {"Content-Type": "application/json"}, json.dumps(store)).read()
-        samples = lambda: re.findall(r'latency_seconds{percentile="(\d+)"} (.+)', mesh.request("GET", "/metrics", mesh.bearer()).read().decode())
+        mesh.request(
+            "POST", "/v1/operations?wait=finalized", mesh.bearer() | {"Content-Type": "application/json"}, json.dumps(store)
+        ).read()
+        samples = lambda: re.findall(
+            r'latency_seconds{percentile="(\d+)"} (.+)', mesh.request("GET", "/metrics", mesh.bearer()).read().decode()
+        )
         seconds = {percentile: float(text) for percentile, text in wait_for(samples)}
         self.assertTrue(0 < seconds["50"] <= seconds["99"] < 600, seconds)
 
@@ -256,33 +312,42 @@ class Screens(unittest.TestCase):
             self.assertTrue(found, file)
             return found
 
-        texts = browser.run("""return Promise.all(arguments[0].map((x) => import(`/console/texts/${x}.js`)))
-                                 .then((all) => Object.assign({}, ...all.map((x) => x.default)))""", [file.stem for file in WEB.glob("texts/*.js")])
+        texts = browser.run(
+            """return Promise.all(arguments[0].map((x) => import(`/console/texts/${x}.js`)))
+                                 .then((all) => Object.assign({}, ...all.map((x) => x.default)))""",
+            [file.stem for file in WEB.glob("texts/*.js")],
+        )
         findings = listed("actors/machines/health/finding.cpp", "wordings(.*)Only the shell", r'\{"(\w+)"')
         findings = [code for code in findings if not code.startswith(("sync_", "comparison_"))]  # shown from /v1/copies
         causes = listed("contracts/builtin/copy_reports.hpp", "enum class cause(.*?)};", r"^  (\w+)")
         choices = lambda name, after: listed(f"contracts/builtin/{name}.lua", after + r" = one_of\{(.*?)\}", r'"(\w+)"')
         schemas = mesh.get("/v1/openapi.json")["components"]["schemas"]
         codes = {
-            "finding": findings, "advice": findings,
-            "copy.cause": causes, "copy.advice": set(causes) - {"none"},
+            "finding": findings,
+            "advice": findings,
+            "copy.cause": causes,
+            "copy.advice": set(causes) - {"none"},
             "code": listed("messages/results/receipt.hpp", "enum class outcome(.*?)};", r"^  (\w+)")
             + listed("messages/base/result.hpp", "enum class errc(.*?)};", r"^  (\w+)"),
             "cause": listed("tools/tables/reconcile/causes.cpp", "cause_count(.*?)};", '"(.+?)"')
             + listed("tools/tables/reconcile/report.cpp", "title_of(.*?)}", '"(.+?)"'),
             "comparison": schemas["comparison"]["properties"]["result"]["enum"],
             "audit.kind": listed("messages/api/audit.hpp", "audit_kind =(.*?);", r'"(\w+)"'),
-            "delivery": choices("distribution", r"\bstate"), "discrepancy": choices("reconciliation", "state"),
-            "answer": choices("reconciliation", "answer"), "entry": choices("settlement/settlement", "state"), "says": choices("settlement/settlement", "says"),
+            "delivery": choices("distribution", r"\bstate"),
+            "discrepancy": choices("reconciliation", "state"),
+            "answer": choices("reconciliation", "answer"),
+            "entry": choices("settlement/settlement", "state"),
+            "says": choices("settlement/settlement", "says"),
             "sync.state": schemas["sync_status"]["properties"]["state"]["enum"],
             "sync.decision": schemas["sync_report"]["properties"]["decisions"]["items"]["properties"]["state"]["enum"],
             "effect": choices("mesh/lifecycle", "kind"),
             "membership": listed("contracts/builtin/mesh/membership.cpp", r"decisions\[\](.*?);", '"(.+?)"'),
-            "proposal.kind": choices("mesh/lifecycle", "kind"), "phase": choices("mesh/lifecycle", "phase"),
+            "proposal.kind": choices("mesh/lifecycle", "kind"),
+            "phase": choices("mesh/lifecycle", "phase"),
             "proposal.state": listed("contracts/builtin/mesh/lifecycle.lua", r'one_of\{("verifying".*?)\}', r'"(\w+)"'),
         }
         wanted = {f"{kind}.{code}" for kind, each in codes.items() for code in each}
-        wanted |= {key for file in WEB.rglob("*.js") for key in re.findall(r"\bt\('([\w.]+)'", file.read_text())}
+        wanted |= {key for file in WEB.rglob("*.js") for key in re.findall(r"\bt\(\s*'([\w.]+)'", file.read_text())}
         self.assertEqual(wanted - set(texts), set())
         for key, (english, chinese) in texts.items():
             self.assertRegex(chinese, "[\u4e00-\u9fff]", key)
@@ -403,10 +468,17 @@ class Screens(unittest.TestCase):
     def test_a_discrepancy_shows_the_values_of_both_sides(self):
         mesh.store("items", {"id": "V", "count": 41})
         height = mesh.get("/v1/status")["height"]
-        mesh.call("reconciliation.open", {"subject": "shop.items", "height": height, "cause": "different",
-                                          "rows": 1, "keys": "V", "fields": "count", "to": "hq"}, node="coop", id="f" * 32)
-        mesh.call("reconciliation.attach", {"id": discrepancy_id("f" * 32), "subject": "shop.items", "row_key": "5600",
-                                            "values": '{"count": "40"}'}, node="coop")
+        mesh.call(
+            "reconciliation.open",
+            {"subject": "shop.items", "height": height, "cause": "different", "rows": 1, "keys": "V", "fields": "count", "to": "hq"},
+            node="coop",
+            id="f" * 32,
+        )
+        mesh.call(
+            "reconciliation.attach",
+            {"id": discrepancy_id("f" * 32), "subject": "shop.items", "row_key": "5600", "values": '{"count": "40"}'},
+            node="coop",
+        )
         mesh.store("items", {"id": "V", "count": 42})
         browser.go("discrepancy/" + discrepancy_id("f" * 32))
         for count in "40", "41", "42":
@@ -437,9 +509,11 @@ class Screens(unittest.TestCase):
     def test_an_operation_whose_response_was_lost_is_executed_once(self):
         mesh.store("items", {"id": "L", "count": 1})
         browser.go("record/shop.items/L")
-        browser.run("""const real = fetch;
+        browser.run(
+            """const real = fetch;
                        window.fetch = (path, how) => !path.startsWith('/v1/operations?') ? real(path, how)
-                         : real(path, how).then(() => { window.fetch = real; throw new TypeError(); });""")
+                         : real(path, how).then(() => { window.fetch = real; throw new TypeError(); });"""
+        )
         browser.find("button", "Correct").click()
         browser.fill("[name=field-count]", "2\n")
         browser.find("dialog", "may still be executed")
@@ -469,12 +543,18 @@ class Screens(unittest.TestCase):
         self.assertEqual(browser.texts("td.number"), ["1", "0", "1"])  # open, late, confirmed late
 
     def test_a_signed_contract_shows_a_command_that_works(self):
-        owner = "O'Neil $(false) \"!\""
+        owner = 'O\'Neil $(false) "!"'
         browser.go("record/deeds.deeds/1")
         browser.find("button", "Correct").click()
         browser.fill("[name=field-owner]", owner)
-        subprocess.run(browser.find("dialog pre").text, shell=True, check=True, cwd=scratch, stdout=subprocess.DEVNULL,
-                       env={"PATH": mesh.programs, "TALLYMESH_TOKEN": mesh.token()})
+        subprocess.run(
+            browser.find("dialog pre").text,
+            shell=True,
+            check=True,
+            cwd=scratch,
+            stdout=subprocess.DEVNULL,
+            env={"PATH": mesh.programs, "TALLYMESH_TOKEN": mesh.token()},
+        )
         self.assertEqual(mesh.get("/v1/tables/deeds.deeds/rows/1")["row"]["owner"], owner)
 
     def test_new_rows_are_announced_and_do_not_move_the_page(self):
@@ -556,6 +636,7 @@ class Screens(unittest.TestCase):
 
 class Tables(unittest.TestCase):
     """The reader is in Beijing."""
+
     SCRIPT = "<img src=x onerror=alert(1)>"
     tearDown, submit = Screens.tearDown, Screens.submit
 
@@ -569,8 +650,9 @@ class Tables(unittest.TestCase):
 
     def enter(self, name, value):
         """The keys that a date needs depend on the browser's language."""
-        browser.run("arguments[0].value = arguments[1]; arguments[0].dispatchEvent(new Event('input'))",
-                    browser.find(f"[name='{name}']"), value)
+        browser.run(
+            "arguments[0].value = arguments[1]; arguments[0].dispatchEvent(new Event('input'))", browser.find(f"[name='{name}']"), value
+        )
 
     def order(self, number, **fields):
         mesh.store("orders", {"number": number, "state": "done", "amount": "1", "placed": "2020-01-01T00:00:00Z", **fields})
@@ -579,8 +661,10 @@ class Tables(unittest.TestCase):
         browser.prefer("zh", "light")
         browser.go("table/shop.orders?number.eq=20261105")
         self.assertEqual(browser.texts("h1, th"), ["订单", "订单号", "状态", "金额", "下单时间", "交付日期", "已付款", "电话", "成本", "备注", "card"])
-        self.assertEqual(browser.texts("td"), ["20261105", "新建", "1,234.50", "2026年11月6日 00:30:00", "2026年11月30日", "否",
-                                               "13800138000", "无权查看", "无权查看或未填写", "已加密"])
+        self.assertEqual(
+            browser.texts("td"),
+            ["20261105", "新建", "1,234.50", "2026年11月6日 00:30:00", "2026年11月30日", "否", "13800138000", "无权查看", "无权查看或未填写", "已加密"],
+        )
         self.order(1)
         mesh.call("shop.store", {"table": "orders", "row": {"number": 1, "state": "new", "amount": "92233720368547758.07"}}, id="1" * 32)
         for screen in ("changes/shop.orders", "operation/" + "1" * 32, "record/shop.orders/1"):
@@ -602,9 +686,11 @@ class Tables(unittest.TestCase):
     def test_filters_take_local_times_dates_and_choices(self):
         self.order(3, placed="2026-11-06T15:59:30Z")
         self.order(4, placed="2026-11-06T16:00:00Z")
-        for modes, inputs, found in (({"placed": "range"}, {"placed.gte": "2026-11-06T00:00", "placed.lte": "2026-11-06T23:59"}, ["20261105", "3"]),
-                                     ({"due": "eq"}, {"due.eq": "2026-11-30"}, ["20261105"]),
-                                     ({"state": "eq", "paid": "eq"}, {"state.eq": "new", "paid.eq": "false"}, ["20261105"])):
+        for modes, inputs, found in (
+            ({"placed": "range"}, {"placed.gte": "2026-11-06T00:00", "placed.lte": "2026-11-06T23:59"}, ["20261105", "3"]),
+            ({"due": "eq"}, {"due.eq": "2026-11-30"}, ["20261105"]),
+            ({"state": "eq", "paid": "eq"}, {"state.eq": "new", "paid.eq": "false"}, ["20261105"]),
+        ):
             browser.go("table/shop.orders")
             for field, mode in modes.items():
                 Select(browser.find("select.chip")).select_by_value(field)
@@ -635,7 +721,13 @@ class Tables(unittest.TestCase):
         browser.find("label:has([name=field-state]) .fault", "必填")
         browser.find("label:has([name=field-due]) .fault", "完整")
         self.assertEqual(browser.violations(), [])
-        for name, value in {"state": "done", "amount": "5", "placed": "2021-01-01T08:00", "due": "2021-02-01", "phone": "13800138000"}.items():
+        for name, value in {
+            "state": "done",
+            "amount": "5",
+            "placed": "2021-01-01T08:00",
+            "due": "2021-02-01",
+            "phone": "13800138000",
+        }.items():
             self.enter(f"field-{name}", value)
         browser.find("dialog .primary").click()
         browser.find("label:has([name=field-number]) .fault", "已存在")
@@ -643,8 +735,10 @@ class Tables(unittest.TestCase):
         browser.find("label:has([name=field-phone]) .fault", "已有其他记录")
         browser.fill("[name=field-phone]", "55\n")
         browser.find(".toast", "已写入")
-        self.assertEqual(mesh.get("/v1/tables/shop.orders/rows/5")["row"], {
-            "number": "5", "state": "done", "amount": "5.00", "placed": "2021-01-01T00:00:00.000000Z", "due": "2021-02-01", "phone": "55"})
+        self.assertEqual(
+            mesh.get("/v1/tables/shop.orders/rows/5")["row"],
+            {"number": "5", "state": "done", "amount": "5.00", "placed": "2021-01-01T00:00:00.000000Z", "due": "2021-02-01", "phone": "55"},
+        )
 
     def test_an_action_is_called_for_a_record(self):
         self.order(6)
@@ -672,8 +766,16 @@ class Tables(unittest.TestCase):
         self.assertFalse(browser.find("button", "Add a row").is_enabled())
         self.assertEqual(browser.texts(".grid th bdi"), ["Product", "Price", "gift"])
         self.assertEqual(browser.texts("[name='field-lines.0.product'] option"), ["", "SIM card", "a}, b"])
-        for name, value in {"region": "37", "code": "D", "lines.0.product": "sim", "lines.0.price": "1.234", "lines.1.price": "2",
-                            "lines.2.product": "a}, b", "lines.2.price": "92233720368547758.07", "address.floor": "3"}.items():
+        for name, value in {
+            "region": "37",
+            "code": "D",
+            "lines.0.product": "sim",
+            "lines.0.price": "1.234",
+            "lines.1.price": "2",
+            "lines.2.product": "a}, b",
+            "lines.2.price": "92233720368547758.07",
+            "address.floor": "3",
+        }.items():
             self.enter(f"field-{name}", value)
         browser.find("dialog .primary").click()
         for name, fault in (("lines.0.price", "2 decimals"), ("lines.1.product", "Fill in"), ("address.city", "Fill in")):
@@ -739,8 +841,10 @@ class Tables(unittest.TestCase):
         proven = json.loads(mesh.tally("verify", file, "--genesis", mesh.directory / "genesis.toml", "-o", "json"))
         operation = proven["operations"][0]
         facts = dict(zip(browser.texts("dt"), browser.texts("dd")))
-        self.assertEqual([facts[x] for x in ("操作", "操作人", "区块", "size")],
-                         [operation["id"], operation["author"], f"{proven['height']:,}", operation["changes"][0]["row"]["size"]])
+        self.assertEqual(
+            [facts[x] for x in ("操作", "操作人", "区块", "size")],
+            [operation["id"], operation["author"], f"{proven['height']:,}", operation["changes"][0]["row"]["size"]],
+        )
         self.assertEqual(facts["第 1 纪元的投票节点"].split("、"), re.findall(r"^— (\w+)", file.read_text(), re.M))
         printed = subprocess.check_output(["pdftotext", "-", "-"], input=browser.pdf()).decode()
         self.assertEqual(printed.count("\f"), 1)
@@ -804,15 +908,22 @@ class Administration(unittest.TestCase):
 
     def test_a_version_is_read_rejected_and_approved(self):
         source = (HERE / "shop.lua").read_text()
-        proposal = self.propose(source.replace("version = 1", "version = 2").replace("-- Tables", "-- <b>Tables")
-                                .replace('read = { "author" }, store = all, distribute', 'read = all, store = all, distribute'))
+        proposal = self.propose(
+            source.replace("version = 1", "version = 2")
+            .replace("-- Tables", "-- <b>Tables")
+            .replace('read = { "author" }, store = all, distribute', "read = all, store = all, distribute")
+        )
         self.addCleanup(mesh.call, "mesh.withdraw", {"proposal": proposal})
         vote = lambda: mesh.get(f"/v1/tables/mesh.approvals/rows/{proposal},hq")["row"]
         self.log_in()
         browser.find(".line", "待表决：启用 shop 第 2 版").click()
         browser.find("h2", "新增 3 行，删除 3 行")
-        self.assertEqual(wait_for(lambda: browser.texts(".declarations :is(h3, li)")), ["修改 版本 1 → 2", "数据表 shop.notes", "修改 可查看者： author → anyone"])
-        self.assertEqual(browser.texts(".source .good span")[:2], ["-- <b>Tables for the tests of the console.", '  contract = "shop", version = 2,'])
+        self.assertEqual(
+            wait_for(lambda: browser.texts(".declarations :is(h3, li)")), ["修改 版本 1 → 2", "数据表 shop.notes", "修改 可查看者： author → anyone"]
+        )
+        self.assertEqual(
+            browser.texts(".source .good span")[:2], ["-- <b>Tables for the tests of the console.", '  contract = "shop", version = 2,']
+        )
         self.check_screen("shop", "admin")
         browser.find("button", "反对").click()
         browser.fill("dialog textarea", "请补充测试")
@@ -843,7 +954,9 @@ class Administration(unittest.TestCase):
         host = Mesh(mesh.programs, scratch / "east")
         shutil.copytree(mesh.directory / "contracts", host.directory / "contracts")
         shutil.copy(mesh.directory / "genesis.toml", host.directory)
-        fingerprint = re.search(r"\w{4}(-\w{4}){7}", host.tally("node", "prepare", "east", "--address", "east.example:7400", "--tier", "level2"))[0]
+        fingerprint = re.search(
+            r"\w{4}(-\w{4}){7}", host.tally("node", "prepare", "east", "--address", "east.example:7400", "--tier", "level2")
+        )[0]
         key = json.loads((host.directory / "east/east.invitation").read_text())["link_key"]
         mesh.call("mesh.add_node", {"name": "east", "tier": "level2", "address": "east.example:7400", "link_key": key}, node="coop")
         self.log_in()
@@ -866,8 +979,13 @@ class Administration(unittest.TestCase):
         browser.fill("[name=account]", "li-na")
         browser.fill("[name=roles]", "sales，audit")
         self.submit()
-        token = subprocess.check_output(browser.find("pre", "token li-na").text, shell=True, text=True, stderr=subprocess.DEVNULL,
-                                        env={"PATH": mesh.programs, "TALLYMESH_TOKEN": mesh.token()})
+        token = subprocess.check_output(
+            browser.find("pre", "token li-na").text,
+            shell=True,
+            text=True,
+            stderr=subprocess.DEVNULL,
+            env={"PATH": mesh.programs, "TALLYMESH_TOKEN": mesh.token()},
+        )
         self.assertEqual(mesh.request("GET", "/v1/session", {"Authorization": f"Bearer {token.strip()}"}).status, 200)
         self.check_screen("li-na")
         browser.find("button", "修改权限").click()
@@ -878,7 +996,9 @@ class Administration(unittest.TestCase):
         self.submit()
         browser.find("button", "停用").click()
         self.submit()
-        self.assertEqual((account()["roles"], account()["scopes"], account()["active"]), (["audit", "billing"], ["read", "write:shop"], False))
+        self.assertEqual(
+            (account()["roles"], account()["scopes"], account()["active"]), (["audit", "billing"], ["read", "write:shop"], False)
+        )
         browser.go("account/admin")
         self.assertEqual(browser.texts("main button"), ["设置显示名称"])
 
@@ -913,36 +1033,65 @@ class Administration(unittest.TestCase):
             mesh.call("mesh.set_budget", {"name": "coop", "bytes_per_day": 20 << 30}, node=node)
 
     def test_a_synchronisation_shows_its_entries_and_their_commands(self):
-        entries = [{"number": 17, "status": "conflict", "reason": "conflict", "table": "shop.items", "row": {"id": "<i>S", "count": "7"}},
-                   {"number": 18, "status": "refused", "reason": "out_of_range", "table": "shop.items", "row": {"id": "T"}}]
+        entries = [
+            {"number": 17, "status": "conflict", "reason": "conflict", "table": "shop.items", "row": {"id": "<i>S", "count": "7"}},
+            {"number": 18, "status": "refused", "reason": "out_of_range", "table": "shop.items", "row": {"id": "T"}},
+        ]
         mesh.store("items", {"id": "<i>S", "count": 1})
         self.log_in()
         browser.go("syncs")
         self.addCleanup(mesh.request, "DELETE", "/v1/syncs/erp", mesh.bearer())
-        mesh.request("POST", "/v1/syncs/erp", mesh.bearer(),
-                     json.dumps({"state": "running", "lag_blocks": 3, "refused": 1, "conflicts": 1, "decisions": [],
-                                 "entries": [{**entry, "version": ""} for entry in entries],
-                                 **dict.fromkeys(("pending", "oldest_pending_ms", "rejected", "unverified"), 0),
-                                 **dict.fromkeys(("problem", "instance", "location"), "")}))
+        mesh.request(
+            "POST",
+            "/v1/syncs/erp",
+            mesh.bearer(),
+            json.dumps(
+                {
+                    "state": "running",
+                    "lag_blocks": 3,
+                    "refused": 1,
+                    "conflicts": 1,
+                    "decisions": [],
+                    "entries": [{**entry, "version": ""} for entry in entries],
+                    **dict.fromkeys(("pending", "oldest_pending_ms", "rejected", "unverified"), 0),
+                    **dict.fromkeys(("problem", "instance", "location"), ""),
+                }
+            ),
+        )
         browser.find("dd", "落后 3 个区块")
         browser.find("article", "<i>S")
         browser.find("article", "超出了字段允许的范围")
-        self.assertEqual(browser.texts("article pre"), ["tally sync retry sync.toml 17 --overwrite", "tally sync discard sync.toml 17",
-                                                        "tally sync retry sync.toml 18", "tally sync discard sync.toml 18"])
+        self.assertEqual(
+            browser.texts("article pre"),
+            [
+                "tally sync retry sync.toml 17 --overwrite",
+                "tally sync discard sync.toml 17",
+                "tally sync retry sync.toml 18",
+                "tally sync discard sync.toml 18",
+            ],
+        )
         self.check_screen()
 
     def test_entries_of_a_real_synchronisation_are_retried_overwritten_and_discarded(self):
         def insert(key):
-            database.execute("insert into tally_outbox (target, action, arguments, expect) values ('shop.items', 'store', ?, 'absent')",
-                             [json.dumps({"id": key, "count": 2})])
+            database.execute(
+                "insert into tally_outbox (target, action, arguments, expect) values ('shop.items', 'store', ?, 'absent')",
+                [json.dumps({"id": key, "count": 2})],
+            )
 
         def click(key, label):
             """In one script, because entries move and leave while earlier decisions take effect."""
-            wait_for(lambda: browser.run("""
+            wait_for(
+                lambda: browser.run(
+                    """
               const button = Array.from(document.querySelectorAll('article button'))
                 .find((x) => x.innerText === arguments[1] && x.closest('article').innerText.includes(arguments[0]));
               button?.click();
-              return Boolean(button);""", key, label))
+              return Boolean(button);""",
+                    key,
+                    label,
+                )
+            )
 
         def decide(entry, action, headers=mesh.bearer(), **other):
             body = {"account": "clerk@hq", "number": entry["number"], "version": entry["version"], "action": action, **other}
@@ -1016,11 +1165,13 @@ class LinksAndLoad(unittest.TestCase):
 
         def ends_of_lines():
             """The nodes of the picture that the broken links touch."""
-            return browser.run("""
+            return browser.run(
+                """
               const touches = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
               const ends = Array.from(document.querySelectorAll('.cuts circle'), (end) => end.getBoundingClientRect());
               return Array.from(document.querySelectorAll('[data-node]'))
-                .filter((node) => ends.some((end) => touches(end, node.getBoundingClientRect()))).map((node) => node.dataset.node);""")
+                .filter((node) => ends.some((end) => touches(end, node.getBoundingClientRect()))).map((node) => node.dataset.node);"""
+            )
 
         browser.open(mesh.link(account="clerk"))
         browser.go("mesh")
@@ -1120,8 +1271,10 @@ class SessionsAndFailures(unittest.TestCase):
         browser.find(".change", "service is not connected")
 
     def test_the_advice_for_a_user_leads_to_the_administrator_who_ends_the_problem(self):
-        texts = {"user": "service is not connected. If this lasts, tell the administrator of your node.",
-                 "impaired": "hq has an internal problem. Tell an administrator of the node"}
+        texts = {
+            "user": "service is not connected. If this lasts, tell the administrator of your node.",
+            "impaired": "hq has an internal problem. Tell an administrator of the node",
+        }
 
         def log_in(account):
             browser.command("Network.clearBrowserCookies", {})
@@ -1150,10 +1303,17 @@ class SessionsAndFailures(unittest.TestCase):
 
     def test_31_nodes_fit_one_screen_and_stale_data_says_so(self):
         large = Mesh(options.programs, scratch / "large")
-        large.tally("init", large.directory, "--contract", HERE / "deeds.lua", "--nodes",
-                    ",".join(["hq:level1"] + [f"province-{i}:level2" for i in range(30)]))
-        node = self.enterContext(subprocess.Popen([large.programs / "tallyd", "--config", large.directory / "hq/node.toml"],
-                                                  stderr=subprocess.PIPE, text=True))
+        large.tally(
+            "init",
+            large.directory,
+            "--contract",
+            HERE / "deeds.lua",
+            "--nodes",
+            ",".join(["hq:level1"] + [f"province-{i}:level2" for i in range(30)]),
+        )
+        node = self.enterContext(
+            subprocess.Popen([large.programs / "tallyd", "--config", large.directory / "hq/node.toml"], stderr=subprocess.PIPE, text=True)
+        )
         self.addCleanup(node.kill)
         next(line for line in node.stderr if "gateway: listening" in line)
         browser.open(large.link())

@@ -67,10 +67,15 @@ def accept(proposal):
 
 def store_mixed_operations():
     """In turn a row that all may read, and one that mall may not. Returns a block with over two pages of them, if there is one."""
-    lines = (json.dumps({"contract": contract, "action": "store", "arguments": {"table": table, "row": row}})
-             for number in range(150) for key in [f"{next(keys):06}"] for contract, table, row in (
-                 ("purchases", "orders", {"order_id": key, "province": "37", "amount": f"{number}.00", "state": "new"}),
-                 ("club", "visits", {"id": key})))
+    lines = (
+        json.dumps({"contract": contract, "action": "store", "arguments": {"table": table, "row": row}})
+        for number in range(150)
+        for key in [f"{next(keys):06}"]
+        for contract, table, row in (
+            ("purchases", "orders", {"order_id": key, "province": "37", "amount": f"{number}.00", "state": "new"}),
+            ("club", "visits", {"id": key}),
+        )
+    )
     first = mesh.get("/v1/status")["height"] + 1
     mesh.request("POST", "/v1/import", {**mesh.bearer(), "Content-Type": "application/x-ndjson"}, "\n".join(lines)).read()
     catch_up()
@@ -87,7 +92,9 @@ def setUpModule():
     global mesh, browser, keys, upgraded, restored, freezing, full_block
     scratch = Path(unittest.enterModuleContext(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
     mesh = Mesh(options.programs, scratch / "mesh")
-    (scratch / "parties.csv").write_text("\n".join(["name,tier,host", *(f"{name},{tier}," for name, tier in NODES.items()), "mall,level3,platform"]))
+    (scratch / "parties.csv").write_text(
+        "\n".join(["name,tier,host", *(f"{name},{tier}," for name, tier in NODES.items()), "mall,level3,platform"])
+    )
     mesh.tally("contract", "new", "template", "--file", scratch / "template.lua")
     files = [*SHIPPED, scratch / "template.lua", HERE / "club.lua"]
     mesh.tally("init", mesh.directory, "--parties", scratch / "parties.csv", *(word for file in files for word in ("--contract", file)))
@@ -153,11 +160,17 @@ class Contracts(Screen):
         browser.find("nav a", "Contracts").click()
         browser.find(".line", "subscribers").click()
         browser.find(".declared")
-        self.assertEqual(lines_of(".declared .card:nth-child(2) :is(header, dl > div)")[:3], [
-            "Subscribers subscribers.subscribers You can read some records Show records",
-            "May read everyone at the parties of tier level1 (hq) everyone at the party that “Company” stands for",
-            "May add and change everyone at the party that “Company” stands for, but only with the role clerk"])
-        self.assertRegex(lines_of(".declared .commands")[0], "^Change plan change_plan .* with the role clerk Asks for Company, Number, Products$")
+        self.assertEqual(
+            lines_of(".declared .card:nth-child(2) :is(header, dl > div)")[:3],
+            [
+                "Subscribers subscribers.subscribers You can read some records Show records",
+                "May read everyone at the parties of tier level1 (hq) everyone at the party that “Company” stands for",
+                "May add and change everyone at the party that “Company” stands for, but only with the role clerk",
+            ],
+        )
+        self.assertRegex(
+            lines_of(".declared .commands")[0], "^Change plan change_plan .* with the role clerk Asks for Company, Number, Products$"
+        )
         browser.find("summary", "6 fields").click()
         self.assertIn("Active, Suspended", lines_of("td"))
         self.check_screen()
@@ -178,8 +191,11 @@ class Contracts(Screen):
         self.assertRegex(lines_of("main .card")[0], f"Version 1 In force since Block {restored} ")
         rollback, upgrade, genesis = lines_of(".declared .card")
         self.assertRegex(rollback, f"^Version 1, restored Present version .* Block {restored} ")
-        self.assertRegex(upgrade, f"^Version 2 Replaced .* Block {upgraded} .*Proposed by admin@coop .* <b>省公司</b>自行删除 "
-                                  r".* service Against too early admin@service .*\d hq For .* coop For .* platform For ")
+        self.assertRegex(
+            upgrade,
+            f"^Version 2 Replaced .* Block {upgraded} .*Proposed by admin@coop .* <b>省公司</b>自行删除 "
+            r".* service Against too early admin@service .*\d hq For .* coop For .* platform For ",
+        )
         self.assertRegex(genesis, "^Version 1 Replaced .* The founding of the mesh .* no votes")
         self.check_screen()
         browser.find(".declared .card:nth-child(2) a", "Source").click()
@@ -227,7 +243,9 @@ class Blocks(Screen):
         headers = {**mesh.bearer(**MALL), "Content-Type": "application/json"}
         refused = json.load(mesh.request("POST", "/v1/operations?wait=finalized", headers, json.dumps(request), "platform"))
         catch_up()
-        results = lambda **viewer: [each["result"] for each in operations_of(refused["height"], **viewer)["operations"] if each["id"] == refused["id"]]
+        results = lambda **viewer: [
+            each["result"] for each in operations_of(refused["height"], **viewer)["operations"] if each["id"] == refused["id"]
+        ]
         self.assertEqual((results(**MALL), results()), (["missing_field"], []))
 
     def test_a_block_lists_its_operations_in_pages_and_links_to_them(self):

@@ -33,10 +33,19 @@ KILLED, CONFLICTING, BYPASSED, COMPARING, CUT_NODE = "platform-001", "beijing", 
 
 # The name of each picture, and its screen.
 PICTURES = {
-    "overview": "overview", "copies": "copies", "copy-killed": f"copy/{KILLED}/database/erp",
-    "copy-conflict": f"copy/{CONFLICTING}/database/erp", "mesh": "mesh", "node-cut-off": f"partner/{CUT_NODE}",
-    "mesh-orders": "mesh?contract=orders", "business": "business", "late": "business/late", "balances": "business/balances",
-    "contracts": "contracts", "contract": "contract/orders", "versions": "contract/orders/versions",
+    "overview": "overview",
+    "copies": "copies",
+    "copy-killed": f"copy/{KILLED}/database/erp",
+    "copy-conflict": f"copy/{CONFLICTING}/database/erp",
+    "mesh": "mesh",
+    "node-cut-off": f"partner/{CUT_NODE}",
+    "mesh-orders": "mesh?contract=orders",
+    "business": "business",
+    "late": "business/late",
+    "balances": "business/balances",
+    "contracts": "contracts",
+    "contract": "contract/orders",
+    "versions": "contract/orders/versions",
 }
 
 
@@ -78,14 +87,34 @@ class Sync:
 def setUpModule():
     global scratch, mesh, browser, node_of, syncs, total
     scratch = Path(unittest.enterModuleContext(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
-    parties = subprocess.check_output(["awk", "-v", f"level1={options.level1}", "-v", f"provinces={options.provinces}", "-f",
-                                       ROOT / "tests/end_to_end/part_of_carrier.awk", ROOT / "configs/examples/carrier/parties.csv"], text=True)
+    parties = subprocess.check_output(
+        [
+            "awk",
+            "-v",
+            f"level1={options.level1}",
+            "-v",
+            f"provinces={options.provinces}",
+            "-f",
+            ROOT / "tests/end_to_end/part_of_carrier.awk",
+            ROOT / "configs/examples/carrier/parties.csv",
+        ],
+        text=True,
+    )
     (scratch / "parties.csv").write_text(parties)
     rows = list(csv.DictReader(parties.splitlines()))
     node_of = {row["name"]: row["host"] or row["name"] for row in rows}
     mesh = Mesh(options.programs, scratch / "mesh")
-    mesh.tally("init", mesh.directory, "--parties", scratch / "parties.csv", "--operator-may-act",
-               "--contract", ROOT / "contracts/library/orders.lua", "--contract", ROOT / "contracts/library/divisions.lua")
+    mesh.tally(
+        "init",
+        mesh.directory,
+        "--parties",
+        scratch / "parties.csv",
+        "--operator-may-act",
+        "--contract",
+        ROOT / "contracts/library/orders.lua",
+        "--contract",
+        ROOT / "contracts/library/divisions.lua",
+    )
     unittest.addModuleCleanup(mesh.tally, "down", "--force")
     mesh.tally("up", "--timeout", str(START_S))
     mesh.tally("account", "add", "manager", "--save")
@@ -115,8 +144,12 @@ def pass_orders():
     (scratch / "ordering.csv").write_text("".join(line for line in lines if line not in platforms[ORDERS:]))
     mesh.tally("settle", "currency", "CNY", "--decimals", "2", "--limit", "100000000")
     mesh.tally("settle", "open", time.strftime("%Y-%m"))
-    subprocess.run([sys.executable, "-B", ROOT / "configs/examples/carrier/run_orders.py", mesh.directory, scratch / "ordering.csv"],
-                   env={"PATH": str(mesh.programs), "PYTHONPATH": str(ROOT / "tools/client/python")}, stdout=subprocess.DEVNULL, check=True)
+    subprocess.run(
+        [sys.executable, "-B", ROOT / "configs/examples/carrier/run_orders.py", mesh.directory, scratch / "ordering.csv"],
+        env={"PATH": str(mesh.programs), "PYTHONPATH": str(ROOT / "tools/client/python")},
+        stdout=subprocess.DEVNULL,
+        check=True,
+    )
     order = mesh.get("/v1/tables/orders.orders/rows?limit=1")["rows"][0]["row"]
     last_change = mesh.get("/v1/tables/orders.orders/changes?limit=1")["changes"][0]
     PICTURES.update(order="record/orders.orders/{province}/{platform}/{order_id}".format(**order), block=f"block/{last_change['height']}")
@@ -129,8 +162,22 @@ def store_province(code, name):
 def compare_file(name):
     """Records the comparison of a file in which the province 32 has this name, and returns the exit code."""
     (scratch / "provinces.csv").write_text(f"code,name\n32,{name}\n")
-    return subprocess.run([mesh.programs / "tally", "reconcile", "divisions.provinces", scratch / "provinces.csv", "--where", "code=32",
-                           "--record", "provinces", "--mesh", mesh.directory, *as_admin_of(COMPARING)], capture_output=True).returncode
+    return subprocess.run(
+        [
+            mesh.programs / "tally",
+            "reconcile",
+            "divisions.provinces",
+            scratch / "provinces.csv",
+            "--where",
+            "code=32",
+            "--record",
+            "provinces",
+            "--mesh",
+            mesh.directory,
+            *as_admin_of(COMPARING),
+        ],
+        capture_output=True,
+    ).returncode
 
 
 def log_in(node="hq", account="manager"):
@@ -144,9 +191,13 @@ def change_links(command):
     """A node takes only 20 such commands a second, so those that it refuses are repeated."""
     peers = sorted(set(node_of.values()) - {CUT_NODE})
     for first in range(0, len(peers), 10):
-        commands = "; ".join(command.format(peer) for peer in peers[first:first + 10])
-        wait_for(lambda: subprocess.run([mesh.programs / "tally", "shell", CUT_NODE, "--mesh", mesh.directory, "-c", commands],
-                                        capture_output=True).returncode == 0)
+        commands = "; ".join(command.format(peer) for peer in peers[first : first + 10])
+        wait_for(
+            lambda: subprocess.run(
+                [mesh.programs / "tally", "shell", CUT_NODE, "--mesh", mesh.directory, "-c", commands], capture_output=True
+            ).returncode
+            == 0
+        )
 
 
 def cut_off_node():
@@ -207,9 +258,18 @@ def inject_faults():
     bypass_capture(syncs[BYPASSED])
     assert syncs[BYPASSED].verify() == 1
     assert compare_file("Jiangsu") == 1
-    expected = {KILLED: "no longer reports", CUT_NODE: "does not report", CONFLICTING: "conflicts", BYPASSED: "differs", COMPARING: "differs"}
-    wait_for(lambda: all(text in troubles().get(party, "") for party, text in expected.items()), troubles,
-             began + NOTICED_WITHIN_S - time.monotonic())
+    expected = {
+        KILLED: "no longer reports",
+        CUT_NODE: "does not report",
+        CONFLICTING: "conflicts",
+        BYPASSED: "differs",
+        COMPARING: "differs",
+    }
+    wait_for(
+        lambda: all(text in troubles().get(party, "") for party, text in expected.items()),
+        troubles,
+        began + NOTICED_WITHIN_S - time.monotonic(),
+    )
     print(f"measured: the first page shows all faults after {time.monotonic() - began:.0f} s", flush=True)
 
 

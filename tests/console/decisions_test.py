@@ -27,8 +27,10 @@ def setUpModule():
     mesh.tally("up", "--timeout", "120")
     mesh.tally("account", "add", "erp", "--role", "scorer", "--scope", mesh.ALL_SCOPES, "--save")
     database = unittest.enterModuleContext(closing(sqlite3.connect(scratch / "club.db", isolation_level=None, timeout=60)))
-    database.executescript("""create table people (id text primary key, plan text, city text, remark text, phone text, score integer);
-                              create table visits (id text primary key);""")
+    database.executescript(
+        """create table people (id text primary key, plan text, city text, remark text, phone text, score integer);
+                              create table visits (id text primary key);"""
+    )
     mesh.tally("sync", "join", "club", "--db", f"sqlite3://{scratch}/club.db", "--file", scratch / "sync.toml", "--as", "erp")
     browser = Browser(scratch)
     unittest.addModuleCleanup(browser.driver.quit)
@@ -55,10 +57,17 @@ def lines_of(selector):
 
 def click(label, within="main"):
     """In one script, because the screen changes with each report."""
-    wait_for(lambda: browser.run("""
+    wait_for(
+        lambda: browser.run(
+            """
       const button = Array.from(document.querySelectorAll(arguments[0] + ' button')).find((x) => x.innerText === arguments[1]);
       button?.click();
-      return Boolean(button);""", within, label), lambda: browser.texts("main"))
+      return Boolean(button);""",
+            within,
+            label,
+        ),
+        lambda: browser.texts("main"),
+    )
 
 
 def confirm():
@@ -81,8 +90,9 @@ class Screen(unittest.TestCase):
 class Synchronisation(Screen):
     @classmethod
     def setUpClass(cls):
-        cls.process = cls.enterClassContext(subprocess.Popen([mesh.programs / "tally", "sync", "run", scratch / "sync.toml"],
-                                                             stderr=subprocess.DEVNULL))
+        cls.process = cls.enterClassContext(
+            subprocess.Popen([mesh.programs / "tally", "sync", "run", scratch / "sync.toml"], stderr=subprocess.DEVNULL)
+        )
         cls.addClassCleanup(cls.process.kill)
         wait_for(lambda: [sync for sync in mesh.get("/v1/syncs") if sync["state"] == "running"])
 
@@ -128,8 +138,7 @@ class Conflicts(Synchronisation):
         browser.find(".line", "数据库同步有 1 条冲突").click()
         browser.find("article button", KEEP_OURS)
         self.assertEqual(browser.texts("article button"), [KEEP_OURS, KEEP_THEIRS])
-        self.assertEqual(lines_of("article tr"), ["字段 原值 我方的值 对方的值（链上）", "套餐 冲突 基础版 商务版 家庭版", "备注 常客 未填写 常客",
-                                                  "电话 **** **** 139****1111"])
+        self.assertEqual(lines_of("article tr"), ["字段 原值 我方的值 对方的值（链上）", "套餐 冲突 基础版 商务版 家庭版", "备注 常客 未填写 常客", "电话 **** **** 139****1111"])
         self.assertRegex(" ".join(lines_of("article li")), r"我方数据库修改： erp@hq · \d{4}年.*:\d\d 对方最近修改： admin@coop · \d{4}年.*:\d\d")
         self.assertNotRegex(json.dumps(mesh.get("/v1/syncs", account="erp")), "13700022222|13800015678")
         self.check_screen()
@@ -138,7 +147,9 @@ class Conflicts(Synchronisation):
         self.check_screen()
         confirm()
         expected = ("商务版", "青岛", None, "13700022222")  # with the partner's change of another field
-        wait_for(lambda: on_chain("A", "plan", "city", "remark", "phone") == expected == in_database("A", "plan", "city", "remark", "phone"))
+        wait_for(
+            lambda: on_chain("A", "plan", "city", "remark", "phone") == expected == in_database("A", "plan", "city", "remark", "phone")
+        )
 
     def test_theirs_is_kept(self):
         self.start_conflict("B")
@@ -171,8 +182,10 @@ class Conflicts(Synchronisation):
         self.assertEqual(on_chain("C", "plan"), ("学生版",))
 
         # As if the process had taken the decision before that change, and sent the entry after it.
-        database.execute("""update tally_outbox set status = 'pending', decision = 'replace', attempts = 1, operation_id = null,
-                              chain_row = '{"id": "C", "plan": "家庭版"}' where status = 'conflict'""")
+        database.execute(
+            """update tally_outbox set status = 'pending', decision = 'replace', attempts = 1, operation_id = null,
+                              chain_row = '{"id": "C", "plan": "家庭版"}' where status = 'conflict'"""
+        )
         last_entry = lambda: database.execute("select status, attempts from tally_outbox order by number desc").fetchone()
         wait_for(lambda: last_entry() == ("conflict", 1), last_entry)
         self.assertEqual(on_chain("C", "plan"), ("学生版",))
@@ -184,10 +197,26 @@ class Conflicts(Synchronisation):
 
     def test_an_erasure_removes_the_old_values_too(self):
         partner_stores("E", plan="家庭版")
-        entry = {"number": 1, "status": "conflict", "reason": "conflict", "table": "club.people", "version": "",
-                 "row": {"id": "E", "plan": "NEW"}, "before": {"plan": "OLD", "score": "4711", "phone": "13800015678"}}
-        report = json.dumps({"state": "running", "entries": [entry], "decisions": [], "problem": "", "instance": "", "location": "",
-                             **dict.fromkeys("lag_blocks pending oldest_pending_ms refused conflicts rejected unverified".split(), 0)})
+        entry = {
+            "number": 1,
+            "status": "conflict",
+            "reason": "conflict",
+            "table": "club.people",
+            "version": "",
+            "row": {"id": "E", "plan": "NEW"},
+            "before": {"plan": "OLD", "score": "4711", "phone": "13800015678"},
+        }
+        report = json.dumps(
+            {
+                "state": "running",
+                "entries": [entry],
+                "decisions": [],
+                "problem": "",
+                "instance": "",
+                "location": "",
+                **dict.fromkeys("lag_blocks pending oldest_pending_ms refused conflicts rejected unverified".split(), 0),
+            }
+        )
         shown = lambda: next(sync for sync in mesh.get("/v1/syncs") if sync["name"] == "other")["entries"][0]
         mesh.request("POST", "/v1/syncs/other", mesh.bearer(account="erp"), report).read()
         self.assertEqual(shown()["before"], {"id": "E", "plan": "OLD", "phone": {"encrypted": "masked", "hint": "138****5678"}})
@@ -301,9 +330,18 @@ class Proposals(Screen):
         browser.find(".rights")
         self.assertRegex(lines_of("main .card")[0], "^提案人 admin@coop · .* 提案理由 与总部共用会员名单")
         both = "hq 的所有账号；coop 的所有账号"
-        self.assertEqual([re.sub("[\u2068\u2069]", "", line) for line in lines_of(".rights :is(h3, dl > div)")][:7], [
-            "数据表 会员 (gym.people)", f"可以查看 {both}", f"可以新增和修改 {both}", f"可以删除（保留历史） {both}", "可以擦除（含历史） hq 的所有账号",
-            "可以看到“评分” coop 的所有账号；hq 的所有账号中有 scorer 角色的", f"可以解密“电话” {both}"])
+        self.assertEqual(
+            [re.sub("[\u2068\u2069]", "", line) for line in lines_of(".rights :is(h3, dl > div)")][:7],
+            [
+                "数据表 会员 (gym.people)",
+                f"可以查看 {both}",
+                f"可以新增和修改 {both}",
+                f"可以删除（保留历史） {both}",
+                "可以擦除（含历史） hq 的所有账号",
+                "可以看到“评分” coop 的所有账号；hq 的所有账号中有 scorer 角色的",
+                f"可以解密“电话” {both}",
+            ],
+        )
         self.assertEqual([title[:2] for title in lines_of("main h2")], ["通过", "验证", "字段", "源码"])
         self.check_screen()
         click("赞成")
@@ -317,12 +355,17 @@ class Proposals(Screen):
         browser.go("proposal/" + self.propose(re.sub(r"hide = .*", "", source)))
         browser.find(".rights")
         browser.find("dl", "提案人未填写理由")
-        self.assertEqual([re.sub("[\u2068\u2069]", "", line) for line in lines_of(".rights :is(h3, dl > div)")], [
-            "修改 数据表 会员 (club.people)", "新增字段 email（不加密）", "可以查看 hq 的所有账号；coop 的所有账号 不变",
-            "可以擦除（含历史） 新授予 网络中的所有账号",
-            "可以解密“电话” 新授予 platform 的所有账号 不再授予 coop 的所有账号 通过后： hq 的所有账号；platform 的所有账号 "
-            "新获授权的节点，须由原本能解密的节点共享密钥后，才能解密此前的值。",
-            "可以看到“评分” 新授予 所有可以查看该记录的账号"])
+        self.assertEqual(
+            [re.sub("[\u2068\u2069]", "", line) for line in lines_of(".rights :is(h3, dl > div)")],
+            [
+                "修改 数据表 会员 (club.people)",
+                "新增字段 email（不加密）",
+                "可以查看 hq 的所有账号；coop 的所有账号 不变",
+                "可以擦除（含历史） 新授予 网络中的所有账号",
+                "可以解密“电话” 新授予 platform 的所有账号 不再授予 coop 的所有账号 通过后： hq 的所有账号；platform 的所有账号 " "新获授权的节点，须由原本能解密的节点共享密钥后，才能解密此前的值。",
+                "可以看到“评分” 新授予 所有可以查看该记录的账号",
+            ],
+        )
         self.assertRegex(lines_of("tbody tr")[0], "检查无误 .* 未投票$")
         click("反对")
         confirm()

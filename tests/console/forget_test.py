@@ -28,7 +28,9 @@ class Forgetting(unittest.TestCase):
         mesh.tally("account", "add", "clerk", "--scope", "write,erase", "--save")
         mesh.store("customers", {"id": 1, "name": "王芳", "phone": "13800001111", "city": "杭州"})
         mesh.store("invoices", {"id": "FP-7", "customer": 1})
-        mesh.tally("sync", "init", scratch / "crm.toml", "--db", f"sqlite3://{scratch}/crm.db", "--mirror", "shop.customers", "--node", "coop")
+        mesh.tally(
+            "sync", "init", scratch / "crm.toml", "--db", f"sqlite3://{scratch}/crm.db", "--mirror", "shop.customers", "--node", "coop"
+        )
         mesh.tally("sync", "run", scratch / "crm.toml", "--once")
         browser = Browser(scratch)
         self.addCleanup(browser.driver.quit)

@@ -91,8 +91,10 @@ class Jobs(unittest.TestCase):
         self.assertEqual(outcome(response), "job_crashed")
 
     def test_jobs_end_with_their_actor_and_their_node(self):
-        for restart in (lambda: mesh.tally("shell", "hq", "-c", "restart jobs"),
-                        lambda: (mesh.tally("down", "--force"), mesh.tally("up", "--timeout", "120"))):
+        for restart in (
+            lambda: mesh.tally("shell", "hq", "-c", "restart jobs"),
+            lambda: (mesh.tally("down", "--force"), mesh.tally("up", "--timeout", "120")),
+        ):
             self.start_endless()
             restart()
             self.check_nothing_is_left()
@@ -115,8 +117,16 @@ class Jobs(unittest.TestCase):
         self.assertEqual(status("GET", rows), 200)
         self.assertEqual(status("GET", rows, at=mesh.address()), 401)
         self.assertEqual(status("GET", rows, token=mesh.token()), 401)
-        for request in ("POST /v1/operations", "POST /v1/import", "POST /v1/jobs/store", "POST /v1/session/link", "POST /v1/session",
-                        "POST /v1/accounts/admin/token", "GET /v1/webhooks", "DELETE /v1/session"):
+        for request in (
+            "POST /v1/operations",
+            "POST /v1/import",
+            "POST /v1/jobs/store",
+            "POST /v1/session/link",
+            "POST /v1/session",
+            "POST /v1/accounts/admin/token",
+            "GET /v1/webhooks",
+            "DELETE /v1/session",
+        ):
             self.assertEqual(status(*request.split()), 403, request)
         mesh.request("DELETE", "/v1/session", cookie)
         self.assertEqual(status("GET", rows), 401)
@@ -162,6 +172,7 @@ class Jobs(unittest.TestCase):
 
 def without(*more):
     """Returns a function that takes these system calls from a process, and all that Linux 4.19 does not have."""
+
     def install_filter():
         seccomp = ctypes.CDLL("libseccomp.so.2")
         seccomp.seccomp_init.restype = ctypes.c_void_p
@@ -170,6 +181,7 @@ def without(*more):
         for number in (*range(424, 512), *(seccomp.seccomp_syscall_resolve_name(name.encode()) for name in more)):
             assert seccomp.seccomp_rule_add(rules, fail | errno.ENOSYS, number, 0) == 0
         assert seccomp.seccomp_load(rules) == 0
+
     return install_filter
 
 
@@ -183,8 +195,13 @@ class OldKernel(unittest.TestCase):
     def test_jobs_run_in_namespaces(self):
         old = self.start_node("old", without())
         old.store("items", {"id": "A", "count": "1"})
-        request = {"name": "items.csv", "encoding": "GB18030", "zone": "Asia/Shanghai", "table": "shop.items",
-                   "rules": [{"field": "id", "column": "编号"}, {"field": "count", "column": "数量"}]}
+        request = {
+            "name": "items.csv",
+            "encoding": "GB18030",
+            "zone": "Asia/Shanghai",
+            "table": "shop.items",
+            "rules": [{"field": "id", "column": "编号"}, {"field": "count", "column": "数量"}],
+        }
         body = json.dumps(request).encode() + "\n编号,数量\nA,2\n".encode("gb18030")
         self.assertEqual(outcome(old.request("POST", "/v1/jobs/compare", old.bearer(), body)), "result")
 
@@ -207,8 +224,11 @@ class OldKernel(unittest.TestCase):
 
     def test_a_job_does_not_run_unconfined(self):
         for call in ("unshare", "mount", "pivot_root", "umount2", "capset"):
-            done = subprocess.run([mesh.programs / "tally", "job", "sql", scratch, "--url", "http://127.0.0.1:1"],
-                                  preexec_fn=without(call), capture_output=True)
+            done = subprocess.run(
+                [mesh.programs / "tally", "job", "sql", scratch, "--url", "http://127.0.0.1:1"],
+                preexec_fn=without(call),
+                capture_output=True,
+            )
             self.assertEqual(outcome(io.BytesIO(done.stdout)), "no_sandbox", call)
 
 

@@ -152,8 +152,28 @@ class Passwords(NodeTest):
 class Provider(NodeTest):
     def certify(self, name):
         files = self.home / f"{name}.pem", self.home / f"{name}.key"
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", f"/CN={name}",
-                        "-addext", "subjectAltName=IP:127.0.0.1", "-out", files[0], "-keyout", files[1]], check=True, capture_output=True)
+        subprocess.run(
+            [
+                "openssl",
+                "req",
+                "-x509",
+                "-newkey",
+                "ec",
+                "-pkeyopt",
+                "ec_paramgen_curve:P-256",
+                "-nodes",
+                "-subj",
+                f"/CN={name}",
+                "-addext",
+                "subjectAltName=IP:127.0.0.1",
+                "-out",
+                files[0],
+                "-keyout",
+                files[1],
+            ],
+            check=True,
+            capture_output=True,
+        )
         return files
 
     def setUp(self):
@@ -224,10 +244,18 @@ class Provider(NodeTest):
     def check_claims(self):
         now = int(time.time())
         self.expect("ok", claims={"aud": ["other", "tallymesh"], "azp": "tallymesh"})
-        for part, claims in (("issuer", {"iss": self.issuer + "/"}), ("audience", {"aud": "other"}), ("audience", {"aud": ["other", "tallymesh"]}),
-                             ("nonce", {"nonce": "other"}), ("nonce", {"nonce": None}),
-                             ("expiry", {"exp": now - 61}), ("expiry", {"exp": None}), ("expiry", {"nbf": now + 3600}),
-                             ("expiry", {"auth_time": None}), ("expiry", {"auth_time": now - 86400})):
+        for part, claims in (
+            ("issuer", {"iss": self.issuer + "/"}),
+            ("audience", {"aud": "other"}),
+            ("audience", {"aud": ["other", "tallymesh"]}),
+            ("nonce", {"nonce": "other"}),
+            ("nonce", {"nonce": None}),
+            ("expiry", {"exp": now - 61}),
+            ("expiry", {"exp": None}),
+            ("expiry", {"nbf": now + 3600}),
+            ("expiry", {"auth_time": None}),
+            ("expiry", {"auth_time": now - 86400}),
+        ):
             self.expect(f"id_token_{part}", claims=claims)
         self.expect("provider_failed", claims={"sub": "not the one of the user info"})
 
@@ -248,8 +276,13 @@ class Provider(NodeTest):
         self.assertEqual([self.outcome(own), self.outcome(own)], ["ok", "provider_refused"])
 
     def check_rules(self):
-        for user, outcome in (("boss", "ok"), ("admin@hq.example", "admin_needs_rule"), ("node@hq.example", "no_account"),
-                              ("wang@hq.example", "no_account"), ("li-na@evil.example", "no_matching_rule")):
+        for user, outcome in (
+            ("boss", "ok"),
+            ("admin@hq.example", "admin_needs_rule"),
+            ("node@hq.example", "no_account"),
+            ("wang@hq.example", "no_account"),
+            ("li-na@evil.example", "no_matching_rule"),
+        ):
             self.assertEqual(self.outcome(self.authorize(user)), outcome, user)
         self.assertEqual(self.step("password", account="li-na", password="", code="")["code"], "other_login_method")
         self.assertEqual(self.mesh.request("POST", "/v1/session", {**self.mesh.bearer(), "Sec-Fetch-Site": "same-origin"}).status, 403)

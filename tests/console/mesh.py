@@ -54,8 +54,7 @@ class Mesh:
         self.programs, self.directory = Path(programs).resolve(), Path(directory)
 
     def tally(self, *words):
-        done = subprocess.run([self.programs / "tally", *words], env={"TALLYMESH_MESH": self.directory},
-                              capture_output=True, text=True)
+        done = subprocess.run([self.programs / "tally", *words], env={"TALLYMESH_MESH": self.directory}, capture_output=True, text=True)
         assert done.returncode == 0, f"tally {words}: {done.stdout}{done.stderr}"
         if words[:2] == ("init", self.directory):
             subprocess.run([sys.executable, "-IS", RESERVE_PORTS, self.directory, str(os.getpid())], check=True)

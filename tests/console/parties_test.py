@@ -54,7 +54,9 @@ def setUpModule():
     mesh.call("settlement.transfer", *({"to": party, "amount": "7.50"} for party in ("mall", "bank", "platform")))
     mesh.call("settlement.close_period", {"period": "2026-11"})
     mesh.call("mesh.propose_freeze", {"contract": "shop"})
-    mesh.call("mesh.set_parties", {"parties": [{"name": "app0", "host": "coop"}, {"name": "shop2", "tier": "level3", "host": "hq"}]}, node="coop")
+    mesh.call(
+        "mesh.set_parties", {"parties": [{"name": "app0", "host": "coop"}, {"name": "shop2", "tier": "level3", "host": "hq"}]}, node="coop"
+    )
     browser = Browser(scratch)
     unittest.addModuleCleanup(browser.driver.quit)
 
@@ -177,8 +179,14 @@ class Parties(unittest.TestCase):
             self.check_screen()
 
         entry = {"number": 18, "status": "refused", "reason": "out_of_range", "table": "shop.items", "row": {"id": "T"}, "version": "v1"}
-        report = {"state": "running", "refused": 1, "decisions": [], "entries": [entry], **dict.fromkeys(("problem", "instance", "location"), ""),
-                  **dict.fromkeys(("lag_blocks", "conflicts", "pending", "oldest_pending_ms", "rejected", "unverified"), 0)}
+        report = {
+            "state": "running",
+            "refused": 1,
+            "decisions": [],
+            "entries": [entry],
+            **dict.fromkeys(("problem", "instance", "location"), ""),
+            **dict.fromkeys(("lag_blocks", "conflicts", "pending", "oldest_pending_ms", "rejected", "unverified"), 0),
+        }
         send_report = lambda: json.load(mesh.request("POST", "/v1/syncs/erp", mesh.bearer(**MALL), json.dumps(report), "platform"))
         self.addCleanup(mesh.request, "DELETE", "/v1/syncs/erp", mesh.bearer(**MALL), node="platform")
         send_report()
@@ -190,8 +198,12 @@ class Parties(unittest.TestCase):
 
     def test_a_party_with_a_key_is_told_why_it_has_no_buttons(self):
         log_in("admin@bank")
-        for screen, buttons in (("accounts", []), ("account/admin", []), ("partner/bank", []),
-                                ("statement/2026-11/CNY/bank/hq", ["Download proof", "Print"])):
+        for screen, buttons in (
+            ("accounts", []),
+            ("account/admin", []),
+            ("partner/bank", []),
+            ("statement/2026-11/CNY/bank/hq", ["Download proof", "Print"]),
+        ):
             browser.go(screen)
             browser.find(".notice", "bank was admitted with its own key")
             self.assertEqual(browser.texts("main button"), buttons)
@@ -214,19 +226,35 @@ class Parties(unittest.TestCase):
         browser.find("tr", "hq → coop")
         browser.find("tr", "Is admitted")
         self.check_screen()
-        subprocess.run(browser.find("pre", "party approve").text, shell=True, capture_output=True,
-                       env={"PATH": mesh.programs, "TALLYMESH_TOKEN": mesh.token()})
+        subprocess.run(
+            browser.find("pre", "party approve").text,
+            shell=True,
+            capture_output=True,
+            env={"PATH": mesh.programs, "TALLYMESH_TOKEN": mesh.token()},
+        )
         browser.find(".badge", "2 of 3 votes")
 
     def test_a_session_neither_votes_on_parties_nor_limits_them(self):
         response = mesh.request("POST", "/v1/session", {**mesh.bearer("platform"), "Sec-Fetch-Site": "same-origin"}, node="platform")
-        headers = {"Cookie": response.headers["Set-Cookie"].split(";")[0], "Tallymesh-Proof": json.load(response)["proof"],
-                   "Sec-Fetch-Site": "same-origin", "Content-Type": "application/json"}
-        own_node = {"name": "billing", "tier": "level2", "address": "billing.example:7400", "link_key": mesh.get("/v1/parties")["parties"][-1]["key"]}
+        headers = {
+            "Cookie": response.headers["Set-Cookie"].split(";")[0],
+            "Tallymesh-Proof": json.load(response)["proof"],
+            "Sec-Fetch-Site": "same-origin",
+            "Content-Type": "application/json",
+        }
+        own_node = {
+            "name": "billing",
+            "tier": "level2",
+            "address": "billing.example:7400",
+            "link_key": mesh.get("/v1/parties")["parties"][-1]["key"],
+        }
         mesh.call("mesh.add_node", own_node, node="coop")
         catch_up()
-        for action, arguments in (("set_parties", {"parties": mesh.get("/v1/parties")["changes"][0]["parties"]}),
-                                  ("limit_party", {"name": "mall", "gas_per_second": 1}), ("add_node", own_node)):
+        for action, arguments in (
+            ("set_parties", {"parties": mesh.get("/v1/parties")["changes"][0]["parties"]}),
+            ("limit_party", {"name": "mall", "gas_per_second": 1}),
+            ("add_node", own_node),
+        ):
             body = json.dumps({"contract": "mesh", "action": action, "arguments": arguments})
             self.assertIn("a session cannot", json.load(mesh.request("POST", "/v1/operations", headers, body, "platform"))["detail"])
         log_in("admin")

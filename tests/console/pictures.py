@@ -16,8 +16,7 @@ SOURCE = Path(__file__).resolve().parents[2]
 TUTORIAL = SOURCE / "configs/examples/tutorial"
 PICTURES = SOURCE / "actors/gateway/console/pictures"
 MAX_PICTURE_BYTES = 70_000
-COMPANIES = {"hq": "华北电信集团有限公司", "coop": "东方合作通信有限公司",
-             "platform": "齐鲁数据平台有限公司", "service": "长江信息服务有限公司"}
+COMPANIES = {"hq": "华北电信集团有限公司", "coop": "东方合作通信有限公司", "platform": "齐鲁数据平台有限公司", "service": "长江信息服务有限公司"}
 CLERKS = {"li-na": ("hq", "李娜"), "chen-jie": ("coop", "陈杰")}
 CONTRACT = """local all, short = { "anyone" }, text{max=40}
 return { contract = "shop", version = 1, tables = {
@@ -28,14 +27,28 @@ return { contract = "shop", version = 1, tables = {
     fields = { number = short, customer = short, item = short, amount = decimal{scale=2} },
     labels = { number = { zh = "发票号" }, customer = { zh = "客户编号" }, item = { zh = "项目" }, amount = { zh = "金额" } },
     references = { { fields = { "customer" }, table = "customers" } } } } }"""
-CUSTOMERS = [{"id": f"K{1001 + i}", "name": name, "address": f"济南市历下区解放路 {18 + 7 * i} 号", "plan": "家庭宽带"}
-             for i, name in enumerate(("张伟", "刘洋", "赵敏", "孙磊", "周静", "吴强"))]
-INVOICES = [{"number": f"FP2611{i + 1:03}", "customer": CUSTOMERS[i % 6]["id"], "item": ("宽带年费", "设备安装费", "专线月租")[i % 3],
-             "amount": f"{980 + 135 * i}.00"} for i in range(12)]
-TRANSFERS = [("hq", "coop", "18420.60", "11 月语音网间结算"), ("hq", "coop", "6315.00", "11 月专线租费"),
-             ("coop", "hq", "2180.40", "11 月短信网间结算"),
-             ("platform", "hq", "3399.57", "11 月机房租金"), ("service", "hq", "7126.46", "11 月流量结算"),
-             ("platform", "coop", "23866.16", "11 月流量结算"), ("platform", "hq", "1208.30", "11 月语音网间结算")]
+CUSTOMERS = [
+    {"id": f"K{1001 + i}", "name": name, "address": f"济南市历下区解放路 {18 + 7 * i} 号", "plan": "家庭宽带"}
+    for i, name in enumerate(("张伟", "刘洋", "赵敏", "孙磊", "周静", "吴强"))
+]
+INVOICES = [
+    {
+        "number": f"FP2611{i + 1:03}",
+        "customer": CUSTOMERS[i % 6]["id"],
+        "item": ("宽带年费", "设备安装费", "专线月租")[i % 3],
+        "amount": f"{980 + 135 * i}.00",
+    }
+    for i in range(12)
+]
+TRANSFERS = [
+    ("hq", "coop", "18420.60", "11 月语音网间结算"),
+    ("hq", "coop", "6315.00", "11 月专线租费"),
+    ("coop", "hq", "2180.40", "11 月短信网间结算"),
+    ("platform", "hq", "3399.57", "11 月机房租金"),
+    ("service", "hq", "7126.46", "11 月流量结算"),
+    ("platform", "coop", "23866.16", "11 月流量结算"),
+    ("platform", "hq", "1208.30", "11 月语音网间结算"),
+]
 
 
 def catch_up():

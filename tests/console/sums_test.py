@@ -31,8 +31,17 @@ def make_orders():
     """Four are at the edges of November."""
     start, end, ms = datetime(YEAR, 11, 1, tzinfo=BEIJING), datetime(YEAR, 12, 1, tzinfo=BEIJING), timedelta(milliseconds=1)
     times = [start - ms, start, end - ms, end] + [start + timedelta(hours=i - 200) for i in range(1100)]
-    return [{"number": i + 1, "province": ["浙江", "江苏", "广东", "四川"][i % 4], "state": list(STATES)[i % 3], "paid": i % 2 == 0,
-             "amount": Decimal((i * 7919 % 100_003 + 1) * (i % 4 + 2) * [5, 2, -1][i % 3]).scaleb(-2), "placed": at} for i, at in enumerate(times)]
+    return [
+        {
+            "number": i + 1,
+            "province": ["浙江", "江苏", "广东", "四川"][i % 4],
+            "state": list(STATES)[i % 3],
+            "paid": i % 2 == 0,
+            "amount": Decimal((i * 7919 % 100_003 + 1) * (i % 4 + 2) * [5, 2, -1][i % 3]).scaleb(-2),
+            "placed": at,
+        }
+        for i, at in enumerate(times)
+    ]
 
 
 ORDERS = make_orders()
@@ -57,8 +66,12 @@ def setUpModule():
     mesh.tally("up", "--timeout", "120")
     store("orders", *ORDERS[:-1])
     store("orders", {**ORDERS[-1], "margin": "5"}, node="coop")
-    store("odd", *({"id": f"H{i}", "group": text, "Group": i, "card": "6222"} for i, text in enumerate(HOSTILE)),
-          {"id": ".", "amount": "92233720368547758.07", "Group": -1}, {"id": "a,b/c", "amount": "9999999999999.99", "Group": -2})
+    store(
+        "odd",
+        *({"id": f"H{i}", "group": text, "Group": i, "card": "6222"} for i, text in enumerate(HOSTILE)),
+        {"id": ".", "amount": "92233720368547758.07", "Group": -1},
+        {"id": "a,b/c", "amount": "9999999999999.99", "Group": -2},
+    )
     store("days", {"shop": "a,b", "day": "2026-11-30", "amount": "1"}, {"shop": "a,b", "day": "2026-12-01", "amount": "2"})
     store("days", {"shop": "other", "day": "2026-11-05", "amount": "4"}, node="coop")
     browser = Browser(scratch)
@@ -67,8 +80,9 @@ def setUpModule():
 
 
 def rows_in(selector):
-    return browser.run("return Array.from(document.querySelectorAll(arguments[0]), (x) => Array.from(x.children, (y) => y.innerText))",
-                       selector)
+    return browser.run(
+        "return Array.from(document.querySelectorAll(arguments[0]), (x) => Array.from(x.children, (y) => y.innerText))", selector
+    )
 
 
 def result():
@@ -136,8 +150,15 @@ class Sums(unittest.TestCase):
         browser.go("overview")
         browser.run("window.clicks = 0; addEventListener('click', () => clicks++)")
 
-        for selector, text in ((".menu a", "查"), ("a.line", "订单"), (".tabs a", "分组汇总"), (".chip", "省份"), (".chip", "状态"),
-                               (".chip", "金额合计"), (".chip", "11月")):
+        for selector, text in (
+            (".menu a", "查"),
+            ("a.line", "订单"),
+            (".tabs a", "分组汇总"),
+            (".chip", "省份"),
+            (".chip", "状态"),
+            (".chip", "金额合计"),
+            (".chip", "11月"),
+        ):
             browser.find(selector, text).click()
 
         shown = [[province, STATES[state], str(count), f"{amount:,}"] for province, state, count, amount in expected]
@@ -174,8 +195,13 @@ class Sums(unittest.TestCase):
         self.assertEqual(rows_in("tfoot tr"), [["总计", f"{sum(amounts) / len(amounts):,.4f}", f"{min(amounts):,}"]])
 
     def test_different_currencies_are_never_added(self):
-        store("fees", *({"id": i, "shop": shop, "coin": coin, "amount": amount, "tax": 1}
-                        for i, (shop, coin, amount) in enumerate([("a", "CNY", "1.50"), ("a", "JPY", "500"), ("b", "CNY", "2")])))
+        store(
+            "fees",
+            *(
+                {"id": i, "shop": shop, "coin": coin, "amount": amount, "tax": 1}
+                for i, (shop, coin, amount) in enumerate([("a", "CNY", "1.50"), ("a", "JPY", "500"), ("b", "CNY", "2")])
+            ),
+        )
         open_sums("fees", group="shop", values="tax.sum,amount.sum")
         expected = [["a", "CNY", "1", "1.50"], ["a", "JPY", "1", "500.00"], ["b", "CNY", "1", "2.00"]]
         self.assertEqual(result(), expected)
@@ -186,8 +212,13 @@ class Sums(unittest.TestCase):
         self.assertEqual((len(result()), rows_in("tfoot tr")), (2, [["总计", "3.50"]]))
 
     def test_an_invalid_filter_gives_no_result(self):
-        for query, message in (({"amount.gte": "0 OR 1"}, "无效"), ({"placed.month": "2026-13"}, "无效"), ({"nothing.eq": "1"}, "链接"),
-                               ({"group": "1) from x --"}, "链接"), ({"amount.gt": "1"}, "链接")):
+        for query, message in (
+            ({"amount.gte": "0 OR 1"}, "无效"),
+            ({"placed.month": "2026-13"}, "无效"),
+            ({"nothing.eq": "1"}, "链接"),
+            ({"group": "1) from x --"}, "链接"),
+            ({"amount.gt": "1"}, "链接"),
+        ):
             open_sums("orders", **query)
             browser.find("[role=alert]", message)
             self.assertEqual(browser.texts("table"), [])
@@ -230,8 +261,10 @@ class Sums(unittest.TestCase):
 
         self.assertEqual(titles, ["订单号", "省份", "状态", "金额", "下单时间", "已付款"])
         moment = lambda days: datetime(1899, 12, 30, tzinfo=BEIJING) + timedelta(milliseconds=round(days * 86_400_000))
-        self.assertEqual([[*x[:4], moment(x[4]), x[5]] for x in rows],
-                         [[x["number"], x["province"], STATES[x["state"]], x["amount"], x["placed"], "否是"[x["paid"]]] for x in ORDERS])
+        self.assertEqual(
+            [[*x[:4], moment(x[4]), x[5]] for x in rows],
+            [[x["number"], x["province"], STATES[x["state"]], x["amount"], x["placed"], "否是"[x["paid"]]] for x in ORDERS],
+        )
         self.assertEqual(facts[:2], [["区块高度", height], ["时区", "Asia/Shanghai"]])
 
     def test_a_number_that_a_double_would_round_stays_text(self):
@@ -240,8 +273,10 @@ class Sums(unittest.TestCase):
         self.assertEqual(export()[0][-2:], [[Decimal("9999999999999.99")], ["92233720368547758.07"]])
 
     def test_what_excel_cannot_hold_is_refused(self):
-        for query in ("with recursive n(i) as (select 1 union all select i + 1 from n limit 1048576) select i from n",
-                      "with recursive n(s) as (select 'x' union all select s || s from n limit 16) select max(s) from n"):
+        for query in (
+            "with recursive n(i) as (select 1 union all select i + 1 from n limit 1048576) select i from n",
+            "with recursive n(s) as (select 'x' union all select s || s from n limit 16) select max(s) from n",
+        ):
             run_sql(query)
             browser.find("button", "导出 XLSX").click()
             browser.find("[role=alert]", "最多容纳")
@@ -250,8 +285,11 @@ class Sums(unittest.TestCase):
         for query in ("delete from sales.orders", ".tables", "pragma table_list", "attach 'x' as x", "select 1; select 2", " "):
             run_sql(query)
             browser.find("[role=alert]", "只能运行一条")
-        for query, place in (("with x as (select 1) delete from sales.orders", "at: delete"), ("select 1 frm sales.orders", "at: sales"),
-                             ("select load_extension('x')", "no function load_extension")):
+        for query, place in (
+            ("with x as (select 1) delete from sales.orders", "at: delete"),
+            ("select 1 frm sales.orders", "at: sales"),
+            ("select load_extension('x')", "no function load_extension"),
+        ):
             run_sql(query)
             browser.find("[role=alert]", place)
 
@@ -266,8 +304,10 @@ class Sums(unittest.TestCase):
         wait_for(lambda: not running_jobs())
 
     def test_a_query_that_fills_the_memory_says_so(self):
-        run_sql("with recursive n(s) as (select 'x' union all select s || s from n limit 24), m(i) as (select 1 union all select i + 1 from m) "
-                "select i, (select max(s) from n) from m order by i desc")
+        run_sql(
+            "with recursive n(s) as (select 'x' union all select s || s from n limit 24), m(i) as (select 1 union all select i + 1 from m) "
+            "select i, (select max(s) from n) from m order by i desc"
+        )
         browser.find("[role=alert]", "内存")
 
     def test_a_title_sorts_all_selected_rows(self):
@@ -325,17 +365,28 @@ class Sums(unittest.TestCase):
         self.assertEqual([x.split(",")[0] for x in file.read_text("utf-8-sig").splitlines()[1:]], [str(x["number"]) for x in chosen])
 
     def test_the_screens_say_why_jobs_are_off(self):
-        browser.run("""const real = window.fetch, off = { code: 'no_sandbox' };
+        browser.run(
+            """const real = window.fetch, off = { code: 'no_sandbox' };
                        window.fetch = async (path, ...rest) => (path === '/v1/jobs' ? Response.json({ off })
-                         : path === '/v1/jobs/sql' ? Response.json(off, { status: 501 }) : real(path, ...rest));""")
+                         : path === '/v1/jobs/sql' ? Response.json(off, { status: 501 }) : real(path, ...rest));"""
+        )
         self.addCleanup(browser.driver.refresh)
         for screen in ("sums/sales.orders", "table/sales.orders?sort=amount"):
             browser.go(screen)
             browser.find("[role=alert]", "Landlock")
 
     def test_a_discrepancy_has_labels_and_a_formatted_key(self):
-        mesh.call("reconciliation.open", {"subject": "sales.days", "height": mesh.get("/v1/status")["height"], "rows": 1, "to": "coop",
-                                          "cause": "amount: another value", "keys": "a\\,b,2026-11-30"})
+        mesh.call(
+            "reconciliation.open",
+            {
+                "subject": "sales.days",
+                "height": mesh.get("/v1/status")["height"],
+                "rows": 1,
+                "to": "coop",
+                "cause": "amount: another value",
+                "keys": "a\\,b,2026-11-30",
+            },
+        )
         browser.go("overview")
         line = browser.find("a.line", "日报")
         self.assertRegex(line.text, "金额.?: 取值不同")
@@ -344,8 +395,11 @@ class Sums(unittest.TestCase):
 
     def test_the_screens_are_accessible_translated_and_fit_a_phone(self):
         filters = {"placed.month": f"{YEAR}-11", "amount.gte": "-1000", "paid.eq": "true", "province.contains": "江"}
-        for screen in (f"sums/sales.orders?group=province,state&values=.count,amount.sum,placed.max&{urlencode(filters)}",
-                       "sums/sales.orders?sql=select+1", "table/sales.orders?sort=placed"):
+        for screen in (
+            f"sums/sales.orders?group=province,state&values=.count,amount.sum,placed.max&{urlencode(filters)}",
+            "sums/sales.orders?sql=select+1",
+            "table/sales.orders?sort=placed",
+        ):
             for language, theme, width in (("en", "light", 1366), ("zh", "dark", 375)):
                 browser.prefer(language, theme)
                 browser.resize(width, 768)

@@ -42,9 +42,12 @@ def code_of(path):
     return re.sub(r'"\s+"', "", (SOURCE / path).read_text(encoding="utf-8"))
 
 
-TESTS = {str(path.relative_to(SOURCE)): re.sub(r"(?m)^ *#.*", "", path.read_text(encoding="utf-8"))
-         for folder in ("console", "end_to_end", "upgrade") for path in sorted((SOURCE / "tests" / folder).rglob("*"))
-         if path.is_file() and path.suffix in ("", ".sh", ".py")}
+TESTS = {
+    str(path.relative_to(SOURCE)): re.sub(r"(?m)^ *#.*", "", path.read_text(encoding="utf-8"))
+    for folder in ("console", "end_to_end", "upgrade")
+    for path in sorted((SOURCE / "tests" / folder).rglob("*"))
+    if path.is_file() and path.suffix in ("", ".sh", ".py")
+}
 
 
 def tests_with(*patterns):
@@ -74,8 +77,11 @@ def sync_commands():
 def sync_texts():
     folder = SOURCE / "tools/sync"
     of_other_commands = ("commands/adoption.cpp", "commands/commands.cpp", "commands/common.cpp", "commands/status/screens.cpp")
-    found = {(str(path.relative_to(folder)), command) for path in folder.rglob("*.cpp")
-             for command in re.findall(r"(?:(?:run|with) `|need: )tally sync (\w+)", code_of(path))}
+    found = {
+        (str(path.relative_to(folder)), command)
+        for path in folder.rglob("*.cpp")
+        for command in re.findall(r"(?:(?:run|with) `|need: )tally sync (\w+)", code_of(path))
+    }
     found = {(source, command) for source, command in found if source not in of_other_commands}
     for key in sorted(found | SYNC_TEXTS.keys()):
         name, test = " ".join(key), SYNC_TEXTS.get(key)

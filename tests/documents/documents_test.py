@@ -20,15 +20,19 @@ STEP = re.compile(r"^<!-- test: (.*?) -->$|" + FENCED_BLOCK.pattern, re.M | re.S
 FILE_NAME = re.compile(r"(?:#|//|--|<!--) ([\w./-]+\.\w+)(?: -->)?")
 DEADLINE_S = 480
 # What differs from run to run.
-UNSTABLE = re.compile("|".join([
-    r"^\d+ (?=\d{4}-\d\d-\d\d \d\d:)",  # the height in a history
-    r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d (?:UTC|[+-]\d\d:\d\d)",
-    r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z",
-    r"\b(?:[0-9a-f]{12}|[0-9a-f]{32}|[0-9a-f]{64})\b",
-    r"height(?: |\":)\d+",
-    r"\d+ http://127\.0\.0\.1:\d+",  # process id and port
-    r"in [\d.,]+ m?s, [\d,]+ a second",
-]))
+UNSTABLE = re.compile(
+    "|".join(
+        [
+            r"^\d+ (?=\d{4}-\d\d-\d\d \d\d:)",  # the height in a history
+            r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d (?:UTC|[+-]\d\d:\d\d)",
+            r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z",
+            r"\b(?:[0-9a-f]{12}|[0-9a-f]{32}|[0-9a-f]{64})\b",
+            r"height(?: |\":)\d+",
+            r"\d+ http://127\.0\.0\.1:\d+",  # process id and port
+            r"in [\d.,]+ m?s, [\d,]+ a second",
+        ]
+    )
+)
 # `eventually COMMAND` repeats the command until it succeeds, and fails after 60 seconds. The setup scripts use it too.
 PRELUDE = """
 eventually() {
@@ -42,8 +46,10 @@ nodes_agree() { tally status && tally compare; }
 """
 # A person types more slowly than the nodes connect and exchange a block. The test waits for this instead,
 # unless hq is down, or the document has set `stops_node`.
-WAIT_FOR_NODES = ("[ -v stops_node ] || [ ! -e mesh/hq/tallyd.pid ] || [ ! -d mesh/coop ] ||"
-                  " (unset TALLYMESH_AS; eventually nodes_agree) &> /dev/null || exit")
+WAIT_FOR_NODES = (
+    "[ -v stops_node ] || [ ! -e mesh/hq/tallyd.pid ] || [ ! -d mesh/coop ] ||"
+    " (unset TALLYMESH_AS; eventually nodes_agree) &> /dev/null || exit"
+)
 
 
 @dataclasses.dataclass
@@ -104,8 +110,13 @@ def run(commands, bin_directory, path="/usr/bin:/bin"):
         for number, command in enumerate(commands):
             script += [f"{{ {command.text}\n}} &> {scratch}/{number}.out", f"echo $? > {scratch}/{number}.code", WAIT_FOR_NODES]
         try:
-            subprocess.run(["bash", "-c", "\n".join(script)], cwd=scratch, stdin=subprocess.DEVNULL, timeout=DEADLINE_S,
-                           env={"PATH": path, "LC_ALL": "C.UTF-8", "PYTHONDONTWRITEBYTECODE": "1", "TESTS": TESTS})
+            subprocess.run(
+                ["bash", "-c", "\n".join(script)],
+                cwd=scratch,
+                stdin=subprocess.DEVNULL,
+                timeout=DEADLINE_S,
+                env={"PATH": path, "LC_ALL": "C.UTF-8", "PYTHONDONTWRITEBYTECODE": "1", "TESTS": TESTS},
+            )
         finally:
             for genesis in scratch.glob("**/genesis.toml"):
                 subprocess.run([bin_directory / "tally", "down", genesis.parent, "--force"], capture_output=True)
@@ -208,6 +219,12 @@ def check_translation(_):
 if __name__ == "__main__":
     if len(sys.argv) > 3:
         SOURCE = pathlib.Path(sys.argv[3]).resolve(strict=True)
-    checks = {"links": check_links, "security": check_security, "translation": check_translation, "readme": check_readme, "tutorial": check_tutorial}
+    checks = {
+        "links": check_links,
+        "security": check_security,
+        "translation": check_translation,
+        "readme": check_readme,
+        "tutorial": check_tutorial,
+    }
     problems = list(checks.get(sys.argv[2], check_guide)(pathlib.Path(sys.argv[1]).resolve()))
     sys.exit("\n".join(problems) or None)

@@ -29,9 +29,12 @@ def setUpModule():
     log = mesh.directory / "coop/data/audit"
     mesh.tally("init", mesh.directory, "--nodes", "hq:level1,coop:level2,platform:level3,service:service", "--contract", HERE / "audit.lua")
     config = mesh.directory / "coop/node.toml"
-    config.write_text(config.read_text().replace('role = "read"', 'role = "control"')
-                      .replace("[gateway]\n", '[gateway]\nwebhook_targets = ["127.0.0.1"]\ntrusted_proxies = ["127.0.0.1"]\n')
-                      + f'\n[audit]\nanchor_interval_ms = {int(ANCHOR_INTERVAL_S * 1000)}\naccount_bytes_per_day = 100000\nsyslog = "{scratch}/syslog"\n')
+    config.write_text(
+        config.read_text()
+        .replace('role = "read"', 'role = "control"')
+        .replace("[gateway]\n", '[gateway]\nwebhook_targets = ["127.0.0.1"]\ntrusted_proxies = ["127.0.0.1"]\n')
+        + f'\n[audit]\nanchor_interval_ms = {int(ANCHOR_INTERVAL_S * 1000)}\naccount_bytes_per_day = 100000\nsyslog = "{scratch}/syslog"\n'
+    )
     unittest.addModuleCleanup(mesh.tally, "down", "--force")
     mesh.tally("up", "--timeout", "120")
     mesh.call("crm.store", {"table": "plans", "row": {"id": "gold"}}, *({"table": "customers", "row": row} for row in CUSTOMERS))
@@ -70,8 +73,13 @@ class Audit(unittest.TestCase):
         mesh.tally("account", "add", self.account, "--scope", mesh.ALL_SCOPES, "--node", "coop", "--save")
 
     def request(self, path, status=200, body=None, **headers):
-        response = mesh.request("POST" if body else "GET", path, {**mesh.bearer("coop", self.account), "Content-Type": "application/json", **headers},
-                                body and json.dumps(body), "coop")
+        response = mesh.request(
+            "POST" if body else "GET",
+            path,
+            {**mesh.bearer("coop", self.account), "Content-Type": "application/json", **headers},
+            body and json.dumps(body),
+            "coop",
+        )
         content = response.read().decode()
         self.assertEqual(response.status, status, content)
         return content
@@ -91,7 +99,9 @@ class Audit(unittest.TestCase):
         entries = self.entries("crm.customers", "--kind", "sql")
         self.assertEqual(keys_in(entries), [row["id"] for row in CUSTOMERS])
         self.assertEqual([entry["rows"] for entry in entries], [750])
-        self.assertEqual({entry["selection"].split(";")[0] for entry in entries}, {"select phone from crm.customers where phone <> ? and length(id) < ?"})
+        self.assertEqual(
+            {entry["selection"].split(";")[0] for entry in entries}, {"select phone from crm.customers where phone <> ? and length(id) < ?"}
+        )
         self.assertNotRegex(log_text(), "1385555|gold")
 
     def test_a_customer_is_named_only_if_the_account_got_the_number(self):
@@ -100,19 +110,30 @@ class Audit(unittest.TestCase):
         self.request(f"{ROWS}/key0001/deliveries")
         mesh.tally("proof", "row", "crm.customers", "key0001", "--to", scratch / "proof", *self.at_coop)
         self.assertEqual(keys_in(self.entries()), ["key0007"])
-        entry, = self.entries("crm.customers", "key0007")
-        self.assertEqual([entry[x] for x in ("address", "interface", "selection", "rows", "outcome")], ["192.0.2.7", "rest", "plan = ?", 1, "ok"])
+        (entry,) = self.entries("crm.customers", "key0007")
+        self.assertEqual(
+            [entry[x] for x in ("address", "interface", "selection", "rows", "outcome")], ["192.0.2.7", "rest", "plan = ?", 1, "ok"]
+        )
         self.assertEqual(self.entries("crm.customers", "key0007", "--until", "1h"), [])
-        for question in (["crm.plans", "gold"], ["crm.customer"], ["crm.customers", "key"], ["--by", "nobody"]):  # an empty answer would mislead
+        for question in (
+            ["crm.plans", "gold"],
+            ["crm.customer"],
+            ["crm.customers", "key"],
+            ["--by", "nobody"],
+        ):  # an empty answer would mislead
             self.assertEqual(run("audit", "log", *question, "--node", "coop", "--as", "zhao").returncode, 2)
 
     def test_a_guess_of_an_encrypted_value_is_logged(self):
         for query, row in zip(("dry_run=true", "prepare=true"), CUSTOMERS):
-            self.request(f"/v1/operations?{query}", body={"contract": "crm", "action": "store", "arguments": {"table": "customers", "row": row}})
+            self.request(
+                f"/v1/operations?{query}", body={"contract": "crm", "action": "store", "arguments": {"table": "customers", "row": row}}
+            )
         self.assertEqual(keys_in(self.entries()), ["key0000", "key0001"])
 
     def test_streams_and_webhooks_are_logged(self):
-        stream = mesh.request("GET", "/v1/events?after=0-0&table=crm.customers&record=key0003", mesh.bearer("coop", self.account), node="coop")
+        stream = mesh.request(
+            "GET", "/v1/events?after=0-0&table=crm.customers&record=key0003", mesh.bearer("coop", self.account), node="coop"
+        )
         next(line for line in stream if b"13855550003" in line)
         stream.close()
         self.assertEqual(keys_in(self.entries("--kind", "subscription")), ["key0003"])
@@ -126,7 +147,9 @@ class Audit(unittest.TestCase):
 
     def test_refusals_are_logged(self):
         self.request("/v1/tables/crm.salaries/rows", 403)
-        self.assertEqual([(entry["table"], entry["outcome"]) for entry in self.entries("--kind", "refusal")], [("crm.salaries", "forbidden")])
+        self.assertEqual(
+            [(entry["table"], entry["outcome"]) for entry in self.entries("--kind", "refusal")], [("crm.salaries", "forbidden")]
+        )
         for _ in range(50):
             mesh.request("GET", ROWS, {"Authorization": "Bearer wrong"}, node="coop")
         self.assertEqual(sum(entry["requests"] for entry in audit("log", "--kind", "refusal")["entries"] if not entry["account"]), 50)
@@ -144,8 +167,18 @@ class Audit(unittest.TestCase):
         refused = run("store", scratch / "plans.csv", "--table", "crm.plans", "--node", "coop", "--as", "zhao")
         self.assertIn("role auditor", refused.stderr + refused.stdout)
         self.assertEqual([x["right"] for x in mesh.get("/v1/tables/crm.plans/access", "coop", "zhao")["rights"] if x["given"]], ["read"])
-        anchor = {"file": "20260101T000000000Z.jsonl", "start": 0, "size_bytes": 1, "lines": 1, "sha256": "00" * 32, "keep_days": 1, "activity": []}
-        forged = self.request("/v1/operations?wait=finalized", body={"contract": "audit", "action": "anchor", "arguments": anchor}, **mesh.bearer("coop"))
+        anchor = {
+            "file": "20260101T000000000Z.jsonl",
+            "start": 0,
+            "size_bytes": 1,
+            "lines": 1,
+            "sha256": "00" * 32,
+            "keep_days": 1,
+            "activity": [],
+        }
+        forged = self.request(
+            "/v1/operations?wait=finalized", body={"contract": "audit", "action": "anchor", "arguments": anchor}, **mesh.bearer("coop")
+        )
         self.assertIn('"forbidden"', forged)
 
     def test_headquarters_sees_who_has_exported_and_compared(self):
@@ -153,9 +186,9 @@ class Audit(unittest.TestCase):
         self.assertEqual(run("reconcile", "crm.customers", scratch / "own.csv", "--record", "november", *self.at_coop).returncode, 1)
         self.assertEqual(set(keys_in(self.entries())), {"key0007"}, "only the row that differs has left the node")
         mesh.tally("export", "crm.customers", *self.at_coop)
-        exported, = wait_for(lambda: self.activity("--kind", "export"))
+        (exported,) = wait_for(lambda: self.activity("--kind", "export"))
         self.assertEqual([exported[x] for x in ("node", "rows", "decrypted")], ["coop", 750, 750])
-        compared, = wait_for(lambda: [total for total in self.activity() if "result" in total])
+        (compared,) = wait_for(lambda: [total for total in self.activity() if "result" in total])
         self.assertEqual([compared[x] for x in ("name", "result", "rows", "differences")], ["november", "different", 750, 1])
         self.assertNotIn("key0", mesh.tally("export", "audit.activity"))
 
@@ -171,9 +204,13 @@ class Audit(unittest.TestCase):
         file = max(copy.iterdir())
         lines = file.read_text().splitlines(keepends=True)
         at = next(i for i, line in enumerate(lines) if f'"{self.account}@coop"' in line and "key0000" in line)
-        before, line, after = lines[:at], lines[at], lines[at + 1:]
-        for name, edited in {"changed": [*before, line.replace("key0000", "key0009"), *after], "removed": before + after,
-                             "reordered": [*before, after[0], line, *after[1:]], "cut off": before}.items():
+        before, line, after = lines[:at], lines[at], lines[at + 1 :]
+        for name, edited in {
+            "changed": [*before, line.replace("key0000", "key0009"), *after],
+            "removed": before + after,
+            "reordered": [*before, after[0], line, *after[1:]],
+            "cut off": before,
+        }.items():
             file.write_text("".join(edited))
             self.assertEqual(verify(), 1, name)
         file.unlink()
@@ -236,8 +273,21 @@ class Audit(unittest.TestCase):
         self.assertEqual(audit("verify")["late_entries"], 1)
 
     def test_an_idle_mesh_with_a_synchronisation_adds_no_block(self):
-        mesh.tally("sync", "join", "crm", "--tables", "plans", "--db", f"sqlite3://{scratch}/own.db", "--file", scratch / "sync.toml", *self.at_coop)
-        process = self.enterContext(subprocess.Popen([mesh.programs / "tally", "sync", "run", scratch / "sync.toml"], stderr=subprocess.DEVNULL))
+        mesh.tally(
+            "sync",
+            "join",
+            "crm",
+            "--tables",
+            "plans",
+            "--db",
+            f"sqlite3://{scratch}/own.db",
+            "--file",
+            scratch / "sync.toml",
+            *self.at_coop,
+        )
+        process = self.enterContext(
+            subprocess.Popen([mesh.programs / "tally", "sync", "run", scratch / "sync.toml"], stderr=subprocess.DEVNULL)
+        )
         self.addCleanup(process.terminate)
         self.enterContext(mesh.request("GET", "/v1/events", mesh.bearer("coop", "zhao"), node="coop"))  # gets the anchors
         wait_for(lambda: [sync for sync in mesh.get("/v1/syncs", "coop") if sync["state"] == "running"])
@@ -247,6 +297,7 @@ class Audit(unittest.TestCase):
             self.request("/metrics")
             self.request("/v1/deliveries?wait_ms=100")
             return time.monotonic() - first_seen.setdefault(mesh.get("/v1/status")["height"], time.monotonic()) > 20 * ANCHOR_INTERVAL_S
+
         wait_for(is_idle, lambda: log_text()[-2000:])
 
     def test_entries_reach_syslog_and_backups(self):

@@ -29,9 +29,11 @@ def perform(node, operation):
 
 
 def store(table, key, old, new):
-    return {"contract": "trade", "action": "store",
-            "arguments": {"table": table, "row": {"id": key, "number": new},
-                          "expect": "absent" if old is None else {"number": old}}}
+    return {
+        "contract": "trade",
+        "action": "store",
+        "arguments": {"table": table, "row": {"id": key, "number": new}, "expect": "absent" if old is None else {"number": old}},
+    }
 
 
 def read(node, table):
@@ -52,8 +54,17 @@ def transfer(node):
             payer, payee = random.sample(sorted(rows), 2)
             amount = random.randint(1, BALANCE)
             # The credit comes first, so that a refused debit must undo it.
-            results["transfers"].append(perform(node, {"steps": [store("accounts", payee, rows[payee], rows[payee] + amount),
-                                                                 store("accounts", payer, rows[payer], rows[payer] - amount)]}))
+            results["transfers"].append(
+                perform(
+                    node,
+                    {
+                        "steps": [
+                            store("accounts", payee, rows[payee], rows[payee] + amount),
+                            store("accounts", payer, rows[payer], rows[payer] - amount),
+                        ]
+                    },
+                )
+            )
 
 
 def watch(node):
@@ -64,12 +75,21 @@ def watch(node):
 
 failures = []
 threading.excepthook = lambda failure: failures.append(repr(failure.exc_value))
-assert perform(NODES[0], {"steps": [store("counters", "sum", None, 0)]
-                          + [store("accounts", str(number), None, BALANCE) for number in range(ACCOUNTS)]}) == "done"
+assert (
+    perform(
+        NODES[0],
+        {"steps": [store("counters", "sum", None, 0)] + [store("accounts", str(number), None, BALANCE) for number in range(ACCOUNTS)]},
+    )
+    == "done"
+)
 threads = [threading.Thread(target=work, args=(node,)) for node in NODES for work in [increment] * 4 + [transfer] * 2 + [watch]]
 for thread in threads:
     thread.start()
 for thread in threads:
     thread.join()
-print(json.dumps({kind: collections.Counter(outcomes) for kind, outcomes in results.items()}
-                 | {"totals": collections.Counter(totals), "failures": failures}))
+print(
+    json.dumps(
+        {kind: collections.Counter(outcomes) for kind, outcomes in results.items()}
+        | {"totals": collections.Counter(totals), "failures": failures}
+    )
+)

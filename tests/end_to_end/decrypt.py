@@ -6,18 +6,23 @@ import hashlib, json, struct, sys
 from nacl.bindings import crypto_aead_chacha20poly1305_ietf_decrypt as open_box
 from nacl.public import PrivateKey, SealedBox
 
+
 def keyed_hash(purpose, size, key, data):
     return hashlib.blake2b(data, digest_size=size, key=key, person=purpose).digest()
+
 
 def encode_key(texts):
     return b"".join(each.encode().replace(b"\1", b"\1\2").replace(b"\0", b"\1\1") + b"\0" for each in texts)
 
+
 def place_of(chain, table, field, key):
     return bytes.fromhex(chain) + b"".join(struct.pack("<I", len(part)) + part for part in (table.encode(), field.encode(), key))
+
 
 def masked(data_key, reader, reader_key, scope):
     mask = keyed_hash(b"tallymesh/reader", 32, bytes.fromhex(reader_key), reader.encode() + scope)
     return bytes(a ^ b for a, b in zip(data_key, mask))
+
 
 def decrypt(key_file, chain, table, field, ciphertext, *key):
     secrets = [PrivateKey(bytes.fromhex(line.split()[0])) for line in open(key_file)]
@@ -35,6 +40,7 @@ def decrypt(key_file, chain, table, field, ciphertext, *key):
         assert keys[32:] == stored[32:64], "wrong commitment"
         return open_box(stored[64:], stored[:64], bytes(12), keys[:32]).rstrip(b"\0").removesuffix(b"\x80").decode()
     sys.exit("no wrap for these keys")
+
 
 if __name__ == "__main__":
     print(decrypt(*sys.argv[1:]))

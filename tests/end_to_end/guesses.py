@@ -2,14 +2,18 @@
 # messages/README.md has the formats.
 import hashlib, struct
 
+
 def sized(text):
     return struct.pack("<I", len(text)) + text.encode()
+
 
 def encoded(fields):
     return struct.pack("<I", len(fields)) + b"".join(sized(name) + b"\4" + sized(text) for name, text in sorted(fields.items()))
 
+
 def table_digest(data, salt=b""):
     return hashlib.blake2b(data, digest_size=32, person=b"tm.table", salt=salt).digest()[:16]
+
 
 arguments = encoded({"id": "c1", "by": "p17"})
 for name, digest in {

@@ -26,8 +26,14 @@ reads = {"latest": [], "local": []}
 
 def write(register):
     for number in itertools.count(1):
-        operation = json.dumps({"id": uuid.uuid4().hex, "contract": "registers", "action": "store",
-                                "arguments": {"table": "values", "row": {"id": str(register), "number": number}}})
+        operation = json.dumps(
+            {
+                "id": uuid.uuid4().hex,
+                "contract": "registers",
+                "action": "store",
+                "arguments": {"table": "values", "row": {"id": str(register), "number": number}},
+            }
+        )
         began, ended = time.monotonic(), float("inf")
         while ended == float("inf") and pause():
             if request(NODES[register], "POST", "/v1/operations?wait=finalized&timeout_ms=2000", operation)[1].get("ok"):
@@ -69,5 +75,6 @@ for thread in threads:
     thread.start()
 for thread in threads:
     thread.join()
-print(json.dumps({"writes": len(writes)}
-                 | {level: {"reads": len(calls), "violations": violations(calls)} for level, calls in reads.items()}))
+print(
+    json.dumps({"writes": len(writes)} | {level: {"reads": len(calls), "violations": violations(calls)} for level, calls in reads.items()})
+)

@@ -16,9 +16,15 @@ from mesh import Mesh, run_tests, totp, wait_for
 
 BROWSER = {"Sec-Fetch-Site": "same-origin"}
 PASSWORD = "a long enough phrase"
-SYNC = {"state": "running", "problem": "", "instance": "", "location": "", "decisions": [],
-        "entries": [{"number": 1, "status": "conflict", "reason": "conflict", "table": "shop.orders", "version": "v1", "row": None}],
-        **dict.fromkeys("lag_blocks pending oldest_pending_ms refused conflicts rejected unverified".split(), 0)}
+SYNC = {
+    "state": "running",
+    "problem": "",
+    "instance": "",
+    "location": "",
+    "decisions": [],
+    "entries": [{"number": 1, "status": "conflict", "reason": "conflict", "table": "shop.orders", "version": "v1", "row": None}],
+    **dict.fromkeys("lag_blocks pending oldest_pending_ms refused conflicts rejected unverified".split(), 0),
+}
 COMPARISON = {"table": "shop.cards", "result": "equal", "duration_ms": 5, "height": 1, "differences": 0, "causes": [], "failure": ""}
 # Nothing listens at the provider: hq's own people cannot log in, and those of hosted parties must not need it.
 SETTINGS = """
@@ -40,14 +46,25 @@ rule = [{claim = "sub", value = "*", account = "*"}]
 def setUpModule():
     global mesh
     mesh = Mesh(options.programs, Path(unittest.enterModuleContext(tempfile.TemporaryDirectory())) / "mesh")
-    mesh.tally("init", mesh.directory, "--nodes", "hq:level1,coop:level2,platform:level3,service:service", "--contract", HERE / "hosting.lua",
-               *(word for party in ("mall", "bank", "nomad") for word in ("--party", f"{party}:level3@hq")))
+    mesh.tally(
+        "init",
+        mesh.directory,
+        "--nodes",
+        "hq:level1,coop:level2,platform:level3,service:service",
+        "--contract",
+        HERE / "hosting.lua",
+        *(word for party in ("mall", "bank", "nomad") for word in ("--party", f"{party}:level3@hq")),
+    )
     shutil.copy(HERE / "hosting.toml", mesh.directory / "hq")
     (mesh.directory / "hq/oidc.secret").write_text("unused")
     (mesh.directory / "hq/oidc.secret").chmod(0o600)
     config = mesh.directory / "hq/node.toml"
-    config.write_text(config.read_text().replace("[gateway]\n", '[gateway]\nwebhook_targets = ["127.0.0.1", "127.0.0.2"]\n'
-                                                 'hosted_webhook_targets = ["127.0.0.2"]\n') + SETTINGS)
+    config.write_text(
+        config.read_text().replace(
+            "[gateway]\n", '[gateway]\nwebhook_targets = ["127.0.0.1", "127.0.0.2"]\n' 'hosted_webhook_targets = ["127.0.0.2"]\n'
+        )
+        + SETTINGS
+    )
     unittest.addModuleCleanup(mesh.tally, "down", "--force")
     mesh.tally("up", "--timeout", "120")
     for party in ("hq", "mall", "bank"):
@@ -122,8 +139,10 @@ def store(owner, id, note):
 
 
 def soap(name, content):
-    return (f'<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body><{name} xmlns="urn:tallymesh:shop">{content}</{name}>'
-            "</s:Body></s:Envelope>")
+    return (
+        f'<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body><{name} xmlns="urn:tallymesh:shop">{content}</{name}>'
+        "</s:Body></s:Envelope>"
+    )
 
 
 def soap_store(owner, id):
@@ -159,35 +178,71 @@ class Victim:
         for name, table in (("nightly", "shop.cards"), ("hidden-name", "shop.orders")):  # all readers of a table see its copies
             self.admin.ask("POST", f"/v1/syncs/{name}", SYNC)
             self.admin.ask("POST", f"/v1/comparisons/{name}", {**COMPARISON, "table": table})
-        self.admin.perform("reconciliation.open", subject="shop.cards", height=self.receipt["height"], cause="hidden cause", rows=1, keys="C", to="coop")
+        self.admin.perform(
+            "reconciliation.open", subject="shop.cards", height=self.receipt["height"], cause="hidden cause", rows=1, keys="C", to="coop"
+        )
         self.discrepancy = self.admin.get("/v1/discrepancies")["discrepancies"][0]["id"]
 
     def state(self):
         get = self.admin.get
         without = lambda entries, *names: [{key: entry[key] for key in entry if key not in names} for entry in entries]
-        return {"rows": get(f"/v1/tables/shop.orders/rows?owner={self.party}")["rows"],
-                "accounts": get("/v1/accounts"),
-                "parties": get("/v1/parties"),
-                "votes": get("/v1/tables/mesh.node_votes/rows")["rows"],
-                "checkpoints": len(get("/v1/tables/mesh.checkpoints/rows")["rows"]),
-                "deliveries": without(get("/v1/deliveries")["deliveries"], "state"),
-                "discrepancies": get("/v1/discrepancies"),
-                "webhooks": without(get("/v1/webhooks"), "after"),
-                "syncs": [(sync["name"], sync["account"], sync["decisions"]) for sync in get("/v1/syncs")],
-                "credentials": without(get("/v1/credentials"), "last_used_ms"),
-                "logins": [client.get("/v1/session")["account"] for client in (self.erp, self.session)]}
+        return {
+            "rows": get(f"/v1/tables/shop.orders/rows?owner={self.party}")["rows"],
+            "accounts": get("/v1/accounts"),
+            "parties": get("/v1/parties"),
+            "votes": get("/v1/tables/mesh.node_votes/rows")["rows"],
+            "checkpoints": len(get("/v1/tables/mesh.checkpoints/rows")["rows"]),
+            "deliveries": without(get("/v1/deliveries")["deliveries"], "state"),
+            "discrepancies": get("/v1/discrepancies"),
+            "webhooks": without(get("/v1/webhooks"), "after"),
+            "syncs": [(sync["name"], sync["account"], sync["decisions"]) for sync in get("/v1/syncs")],
+            "credentials": without(get("/v1/credentials"), "last_used_ms"),
+            "logins": [client.get("/v1/session")["account"] for client in (self.erp, self.session)],
+        }
 
 
 # Routes that show only what all accounts of the mesh may know, or that concern only the caller itself. Their responses are searched, too.
-HARMLESS = {"isAlive": "/livez", "isReady": "/readyz", "getMetrics": "/metrics", "getWsdl": "/soap/shop?wsdl",
-            **{name: f"/v1/{path}" for name, path in {
-                "getStatus": "status", "getUsage": "usage", "listTables": "tables", "listBlocks": "blocks?from=1&limit=100", "getBlock": "blocks/1",
-                "listEpochs": "epochs", "listContracts": "contracts", "getContract": "contracts/shop", "getSession": "session",
-                "listParties": "parties", "getLinks": "mesh/links", "getLoad": "mesh/load", "getJobs": "jobs", "getMesh": "mesh",
-                "listNodes": "nodes", "listCopies": "copies", "getEncryption": "encryption", "getDigests": "digest"}.items()}}
-NOT_SENT = {"getDescription",  # the test reads it
-            "logIn", "logOut", "createLogInLink", "noteActivity",  # they take no name, so they reach only the caller's own sessions
-            "beginOidcLogin", "logInWithOidc", "openInvitation", "acceptInvitation", "logInWithPassword"}  # they ignore who sends them
+HARMLESS = {
+    "isAlive": "/livez",
+    "isReady": "/readyz",
+    "getMetrics": "/metrics",
+    "getWsdl": "/soap/shop?wsdl",
+    **{
+        name: f"/v1/{path}"
+        for name, path in {
+            "getStatus": "status",
+            "getUsage": "usage",
+            "listTables": "tables",
+            "listBlocks": "blocks?from=1&limit=100",
+            "getBlock": "blocks/1",
+            "listEpochs": "epochs",
+            "listContracts": "contracts",
+            "getContract": "contracts/shop",
+            "getSession": "session",
+            "listParties": "parties",
+            "getLinks": "mesh/links",
+            "getLoad": "mesh/load",
+            "getJobs": "jobs",
+            "getMesh": "mesh",
+            "listNodes": "nodes",
+            "listCopies": "copies",
+            "getEncryption": "encryption",
+            "getDigests": "digest",
+        }.items()
+    },
+}
+NOT_SENT = {
+    "getDescription",  # the test reads it
+    "logIn",
+    "logOut",
+    "createLogInLink",
+    "noteActivity",  # they take no name, so they reach only the caller's own sessions
+    "beginOidcLogin",
+    "logInWithOidc",
+    "openInvitation",
+    "acceptInvitation",
+    "logInWithPassword",
+}  # they ignore who sends them
 HIDDEN = f"hidden[- ](note|key|name|cause|card)|/hidden|{b'hidden'.hex()}"
 DENIED, FILTERED, REFUSED = {403, 404}, {200}, "refused"
 
@@ -204,36 +259,47 @@ def attacks_on(victim):
     row, done = f"{table}/rows/{party},A", f"/v1/operations/{receipt['id']}"
     author = f"?author=admin@{party}"
     get = lambda expected, *paths: [(expected, "GET", path) for path in paths]
-    changes = [store(party, "A", "forged"), store(party, "B", "forged"),
-               operation("shop.delete", table="orders", key=[party, "A"]),
-               operation("shop.erase", table="orders", key=[party, "A"], reason="forged"),
-               operation("shop.distribute", table="orders", key=[party, "A"], to={"party": "mall"}),
-               operation("mesh.change_account", name=f"erp@{party}", active=False),
-               operation("mesh.add_account", name=f"thief@{party}", admin=True),
-               operation("mesh.set_display_name", name=f"erp@{party}", display_name="forged"),
-               operation("mesh.limit_party", name=party, gas_per_second=1),
-               operation("mesh.set_parties", parties=[{"name": party, "tier": "level2"}]),
-               operation("mesh.move_node", name="hq", address="127.0.0.1:1"),
-               operation("mesh.remove_node", name="hq", force=True),
-               operation("mesh.set_budget", name="hq", bytes_per_day=1 << 20),
-               operation("mesh.checkpoint"),
-               operation("mesh.void_token", digest="00" * 32),
-               operation("reconciliation.withdraw", id=victim.discrepancy)]
+    changes = [
+        store(party, "A", "forged"),
+        store(party, "B", "forged"),
+        operation("shop.delete", table="orders", key=[party, "A"]),
+        operation("shop.erase", table="orders", key=[party, "A"], reason="forged"),
+        operation("shop.distribute", table="orders", key=[party, "A"], to={"party": "mall"}),
+        operation("mesh.change_account", name=f"erp@{party}", active=False),
+        operation("mesh.add_account", name=f"thief@{party}", admin=True),
+        operation("mesh.set_display_name", name=f"erp@{party}", display_name="forged"),
+        operation("mesh.limit_party", name=party, gas_per_second=1),
+        operation("mesh.set_parties", parties=[{"name": party, "tier": "level2"}]),
+        operation("mesh.move_node", name="hq", address="127.0.0.1:1"),
+        operation("mesh.remove_node", name="hq", force=True),
+        operation("mesh.set_budget", name="hq", bytes_per_day=1 << 20),
+        operation("mesh.checkpoint"),
+        operation("mesh.void_token", digest="00" * 32),
+        operation("reconciliation.withdraw", id=victim.discrepancy),
+    ]
     return {
-        "submitOperation": [(REFUSED, "POST", "/v1/operations?wait=finalized", changes),
-                            (REFUSED, "POST", "/v1/operations?dry_run=true", changes[:2]),
-                            (REFUSED, "POST", "/v1/operations?wait=finalized", [{**changes[0], "author": f"admin@{party}"}])],
+        "submitOperation": [
+            (REFUSED, "POST", "/v1/operations?wait=finalized", changes),
+            (REFUSED, "POST", "/v1/operations?dry_run=true", changes[:2]),
+            (REFUSED, "POST", "/v1/operations?wait=finalized", [{**changes[0], "author": f"admin@{party}"}]),
+        ],
         "importOperations": [(REFUSED, "POST", "/v1/import", changes)],
-        "sendSoapMessage": [({403, 500}, "POST", "/soap/shop", soap_store(party, "A")),
-                            ({200, 403, 500}, "POST", "/soap/shop", soap("Get_orders", f"<owner>{party}</owner><id>A</id>")),
-                            (FILTERED, "POST", "/soap/shop", soap("List_orders", ""))],
+        "sendSoapMessage": [
+            ({403, 500}, "POST", "/soap/shop", soap_store(party, "A")),
+            ({200, 403, 500}, "POST", "/soap/shop", soap("Get_orders", f"<owner>{party}</owner><id>A</id>")),
+            (FILTERED, "POST", "/soap/shop", soap("List_orders", "")),
+        ],
         "getReceipt": get(FILTERED, done + author),
         "traceOperation": get(FILTERED, f"{done}/trace{author}&calls=true"),
         "listBlockOperations": get(FILTERED, f"/v1/blocks/{receipt['height']}/operations"),
         "proveOperation": get(DENIED | FILTERED | {503}, f"{done}/proof{author}"),
         "getErasure": get(DENIED, f"{done}/erasure{author}"),
         "proveOwnOperations": [(DENIED, "POST", "/v1/proofs", {"ids": [receipt["id"]]})],
-        "listRows": get(FILTERED | DENIED, f"{table}/rows?owner={party}", *(f"/v1/tables/{each['table']}/rows?limit=1000" for each in victim.admin.get("/v1/tables"))),
+        "listRows": get(
+            FILTERED | DENIED,
+            f"{table}/rows?owner={party}",
+            *(f"/v1/tables/{each['table']}/rows?limit=1000" for each in victim.admin.get("/v1/tables")),
+        ),
         "getRow": get(DENIED, row) + get(FILTERED, card),
         "getRowHistory": get(DENIED, f"{row}/history?calls=true") + get(FILTERED, f"{card}/history?calls=true"),
         "proveRow": get(DENIED, f"{row}/proof"),
@@ -254,19 +320,34 @@ def attacks_on(victim):
         "getDiscrepancy": get(DENIED, f"/v1/discrepancies/{victim.discrepancy}"),
         "recordComparison": [(FILTERED, "POST", "/v1/comparisons/nightly", {**COMPARISON, "result": "failed"})],
         "removeComparison": [(FILTERED, "DELETE", "/v1/comparisons/nightly")],
-        "searchAuditLog": get(FILTERED, "/v1/audit/entries?limit=1000", "/v1/audit/entries?account=admin") + get(DENIED, f"/v1/audit/entries?account=admin@{party}"),
+        "searchAuditLog": get(FILTERED, "/v1/audit/entries?limit=1000", "/v1/audit/entries?account=admin")
+        + get(DENIED, f"/v1/audit/entries?account=admin@{party}"),
         "verifyAuditLog": get(DENIED, "/v1/audit/verification"),
         "listAuditFiles": get(DENIED, "/v1/audit/files"),
         "readAuditFile": get({403}, "/v1/audit/files/" + admin_of("hq").get("/v1/audit/files")["files"][0]["name"]),
         "planSharing": get(DENIED, "/v1/encryption/readers/coop?all=true"),
         "shareKeys": [(DENIED, "POST", "/v1/encryption/readers/coop?all=true")],
         "discloseValue": get(DENIED, f"{card}/disclosure?field=card"),
-        "checkDisclosure": [(DENIED | {422}, "POST", "/v1/encryption/disclosure",
-                             {"chain": victim.admin.get("/v1/session")["chain"], "table": "shop.cards", "key": ["C"], "field": "card",
-                              "height": receipt["height"], "value_key": "00" * 32})],
+        "checkDisclosure": [
+            (
+                DENIED | {422},
+                "POST",
+                "/v1/encryption/disclosure",
+                {
+                    "chain": victim.admin.get("/v1/session")["chain"],
+                    "table": "shop.cards",
+                    "key": ["C"],
+                    "field": "card",
+                    "height": receipt["height"],
+                    "value_key": "00" * 32,
+                },
+            )
+        ],
         "listDeliveries": get(FILTERED, "/v1/deliveries?after=0"),
-        "acknowledgeDeliveries": [(FILTERED, "POST", "/v1/deliveries/ack", {"first": 1, "last": 100}),
-                                  ({422}, "POST", "/v1/deliveries/ack", {"first": 1, "last": 100, "party": party})],
+        "acknowledgeDeliveries": [
+            (FILTERED, "POST", "/v1/deliveries/ack", {"first": 1, "last": 100}),
+            ({422}, "POST", "/v1/deliveries/ack", {"first": 1, "last": 100, "party": party}),
+        ],
         "getLateness": get(FILTERED | DENIED, f"/v1/lateness?party={party}"),
         "listRowDeliveries": get(DENIED, f"{row}/deliveries"),
         "streamEvents": get(FILTERED, "/v1/events?after=0-0"),
@@ -280,9 +361,17 @@ def attacks_on(victim):
         "listSyncs": get(FILTERED, "/v1/syncs"),
         "reportSync": [(FILTERED, "POST", "/v1/syncs/nightly", {**SYNC, "entries": []})],
         "removeSync": [(FILTERED, "DELETE", "/v1/syncs/nightly")],
-        "decideSyncEntry": [(DENIED, "POST", "/v1/syncs/nightly/decisions", {"account": f"admin@{party}", "number": 1, "version": "v1", "action": "discard"})],
+        "decideSyncEntry": [
+            (
+                DENIED,
+                "POST",
+                "/v1/syncs/nightly/decisions",
+                {"account": f"admin@{party}", "number": 1, "version": "v1", "action": "discard"},
+            )
+        ],
         "getWhy": get(DENIED, "/v1/why"),
-        **{name: get(FILTERED, path) for name, path in HARMLESS.items()}}
+        **{name: get(FILTERED, path) for name, path in HARMLESS.items()},
+    }
 
 
 class Isolation(unittest.TestCase):
@@ -314,10 +403,20 @@ class Isolation(unittest.TestCase):
 
     def test_the_same_reads_show_the_owner_what_is_hidden(self):
         host = self.victims[0]
-        showing = {route for route, requests in attacks_on(host).items() for _, *request in requests
-                   if (request[0] == "GET" or route == "sendSoapMessage" and "Store" not in request[2]) and re.search(HIDDEN, host.admin.send(*request)[1])}
-        self.assertLessEqual(set("sendSoapMessage traceOperation listRows getRow getRowHistory listChanges readSnapshot search listDiscrepancies getDiscrepancy "
-                                 "discloseValue listDeliveries streamEvents listEvents listWebhooks listSyncs getMetrics".split()), showing)
+        showing = {
+            route
+            for route, requests in attacks_on(host).items()
+            for _, *request in requests
+            if (request[0] == "GET" or route == "sendSoapMessage" and "Store" not in request[2])
+            and re.search(HIDDEN, host.admin.send(*request)[1])
+        }
+        self.assertLessEqual(
+            set(
+                "sendSoapMessage traceOperation listRows getRow getRowHistory listChanges readSnapshot search listDiscrepancies getDiscrepancy "
+                "discloseValue listDeliveries streamEvents listEvents listWebhooks listSyncs getMetrics".split()
+            ),
+            showing,
+        )
         self.assertRegex(host.admin.send("GET", snapshot_of_order(host.party))[1], HIDDEN)
 
     def test_a_hosted_party_gets_nothing_of_its_host_or_its_neighbour(self):
@@ -331,8 +430,12 @@ class Isolation(unittest.TestCase):
             self.assertIn("<Code>refused<", erp.send("POST", "/messages", message("mall", victim.party, "A"))[1])
             self.assertEqual(victim.state(), before)
         (own := mesh.directory / "own.csv").write_text("owner,id,note\nmall,none,none\n")
-        compared = subprocess.run([mesh.programs / "tally", "reconcile", "shop.orders", own, "--as", "admin@mall"],
-                                  env={"TALLYMESH_MESH": mesh.directory}, capture_output=True, text=True)
+        compared = subprocess.run(
+            [mesh.programs / "tally", "reconcile", "shop.orders", own, "--as", "admin@mall"],
+            env={"TALLYMESH_MESH": mesh.directory},
+            capture_output=True,
+            text=True,
+        )
         self.assertIn("mall,none", compared.stdout, compared.stderr)
         self.assertNotIn("hidden", compared.stdout)
 
@@ -350,11 +453,15 @@ class Isolation(unittest.TestCase):
         host.admin.ask("DELETE", "/v1/comparisons/nightly")
         for path in ("/v1/webhooks", "/v1/syncs", "/v1/discrepancies", "/metrics"):
             self.assertNotIn('admin@bank"', host.admin.send("GET", path)[1], path)
-        self.assertEqual({each["account"] for each in host.admin.get("/v1/credentials") if each["account"].endswith("@bank")}, {"admin@bank"})
+        self.assertEqual(
+            {each["account"] for each in host.admin.get("/v1/credentials") if each["account"].endswith("@bank")}, {"admin@bank"}
+        )
         self.assertEqual(bank.state(), before)
 
     def test_auditors_of_a_hosted_party_see_its_own_activity(self):
-        parties_seen_by = lambda account: {total["account"].split("@")[1] for total in json.loads(mesh.tally("audit", "activity", "--as", account, "-o", "json"))}
+        parties_seen_by = lambda account: {
+            total["account"].split("@")[1] for total in json.loads(mesh.tally("audit", "activity", "--as", account, "-o", "json"))
+        }
         wait_for(lambda: parties_seen_by("admin") >= {"hq", "bank", "mall"})
         self.assertEqual(parties_seen_by("admin@mall"), {"mall"})
         mall = admin_of("mall")
@@ -372,9 +479,12 @@ class Service(unittest.TestCase):
         self.assertEqual(erp.send("POST", "/soap/shop", soap_store("mall", "S"))[0], 200)
         wait_for(lambda: "<Code>done<" in erp.send("POST", "/messages", message("mall", "mall", "X"))[1])
         changes = erp.get("/v1/tables/shop.orders/changes")["changes"]
-        self.assertEqual({(change["after"]["note"], change["author"]) for change in changes}, {(f"by {way}", "erp@mall") for way in ("REST", "SOAP", "XML")})
+        self.assertEqual(
+            {(change["after"]["note"], change["author"]) for change in changes},
+            {(f"by {way}", "erp@mall") for way in ("REST", "SOAP", "XML")},
+        )
         erp.perform("shop.distribute", table="orders", key=["mall", "R"], to={"party": "mall"})
-        delivery, = erp.get("/v1/deliveries")["deliveries"]
+        (delivery,) = erp.get("/v1/deliveries")["deliveries"]
         self.assertEqual(erp.get("/v1/lateness?party=mall")["parties"][0]["open"], 1)
         self.assertTrue(erp.ask("POST", "/v1/deliveries/ack", {"numbers": [delivery["number"]]})["ok"])
         self.assertEqual(erp.get("/v1/deliveries")["deliveries"], [])
@@ -402,7 +512,7 @@ class Service(unittest.TestCase):
         mesh.tally("account", "key", key)
         entry = {"name": "vault", "tier": "level3", "host": "hq", "key": Path(f"{key}.pub").read_text().split()[-1]}
         wait_for_height(Client(mesh.token("coop"), node="coop").perform("mesh.set_parties", parties=[entry])["height"])
-        change, = mesh.get("/v1/parties")["changes"]
+        (change,) = mesh.get("/v1/parties")["changes"]
         self.assertEqual((change["parties"], change["votes"]), ([entry], ["coop"]))
         wait_for_height(set_parties(*change["parties"]))
         listed = mesh.get("/v1/parties")
@@ -412,7 +522,11 @@ class Service(unittest.TestCase):
         vault = Client(token)
         self.assertTrue(vault.get("/v1/session")["must_sign"])
         vault.perform("shop.store", table="orders", row={"owner": "vault", "id": "A", "note": "unsigned"})
-        for request in (operation("mesh.add_account", name="thief"), operation("shop.pay"), {"steps": [store("vault", "B", "unsigned"), operation("shop.pay")]}):
+        for request in (
+            operation("mesh.add_account", name="thief"),
+            operation("shop.pay"),
+            {"steps": [store("vault", "B", "unsigned"), operation("shop.pay")]},
+        ):
             text = vault.send("POST", "/v1/operations?wait=finalized", request)[1]
             self.assertTrue("unsigned_operation" in text and "--sign-with" in text, text)
         (mesh.directory / "hq/admin@vault.token").write_text(token)

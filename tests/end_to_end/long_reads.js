@@ -1,29 +1,28 @@
 // The clients of the test `long_reads`.
 //
 //   node long_reads.js URL TOKEN READER_TOKEN...
-const assert = require("node:assert");
-const { randomBytes } = require("node:crypto");
+const assert = require('node:assert');
+const { randomBytes } = require('node:crypto');
 
 const [url, ownToken, ...readers] = process.argv.slice(2);
-const table = "/v1/tables/people.persons";
+const table = '/v1/tables/people.persons';
 
 async function ask(token, path, body) {
-  const headers = { Authorization: `Bearer ${token}`, "Content-Type": "application/json" };
-  const response = await fetch(url + path, { method: body ? "POST" : "GET", headers, body });
+  const headers = { 'Authorization': `Bearer ${token}`, 'Content-Type': 'application/json' };
+  const response = await fetch(url + path, { method: body ? 'POST' : 'GET', headers, body });
   await response.arrayBuffer();
   return response.status;
 }
 
 // A comparison::question for the field "id". Its new secret makes the node read all rows.
-const question = () =>
-  Buffer.concat([randomBytes(32), Buffer.from("\x01\0\0\0\x02\0\0\0id"), Buffer.alloc(29)]);
+const question = () => Buffer.concat([randomBytes(32), Buffer.from('\x01\0\0\0\x02\0\0\0id'), Buffer.alloc(29)]);
 const compare = (token) => ask(token, `${table}/comparison`, question());
-const digest = (token) => ask(token, "/v1/digest");
+const digest = (token) => ask(token, '/v1/digest');
 
 const store = JSON.stringify({
-  contract: "people",
-  action: "store",
-  arguments: { table: "persons", row: { id: "new", name: "new" } },
+  contract: 'people',
+  action: 'store',
+  arguments: { table: 'persons', row: { id: 'new', name: 'new' } },
 });
 
 // Each reader sends `count` slow requests at once. The quick ones must overtake most of them.
@@ -41,7 +40,7 @@ async function overtake(slow, count) {
   const statuses = await Promise.all([
     ask(ownToken, `${table}/rows/p1`),
     ask(ownToken, `${table}/rows?name=name-1`),
-    ask(ownToken, "/v1/operations", store),
+    ask(ownToken, '/v1/operations', store),
   ]);
   const servedEarlier = served;
   await all;

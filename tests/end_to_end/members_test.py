@@ -26,8 +26,16 @@ def setUpModule():
     global mesh, scratch
     scratch = Path(unittest.enterModuleContext(tempfile.TemporaryDirectory()))
     mesh = Mesh(options.programs, scratch / "mesh")
-    mesh.tally("init", mesh.directory, "--nodes", "hq:level1,coop:level2,platform:level3,service:service",
-               "--contract", HERE / "members.lua", "--contract", HERE / "sets.lua")
+    mesh.tally(
+        "init",
+        mesh.directory,
+        "--nodes",
+        "hq:level1,coop:level2,platform:level3,service:service",
+        "--contract",
+        HERE / "members.lua",
+        "--contract",
+        HERE / "sets.lua",
+    )
     config = mesh.directory / "hq/node.toml"
     config.write_text(config.read_text() + "\n[audit]\naccount_bytes_per_day = 100000\nanchor_interval_ms = 300\n")
     unittest.addModuleCleanup(mesh.tally, "down", "--force")
@@ -67,13 +75,18 @@ def rows(table, node="hq"):
 
 def open_routes(headers, *codes):
     """The routes that do not refuse this sender with one of these codes, apart from the steps of a login."""
-    routes = [(method.upper(), re.sub("{[^}]*}", "1", path), route["operationId"])
-              for path, methods in mesh.get("/v1/openapi.json")["paths"].items() for method, route in methods.items()
-              if not path.startswith("/v1/login/")]
+    routes = [
+        (method.upper(), re.sub("{[^}]*}", "1", path), route["operationId"])
+        for path, methods in mesh.get("/v1/openapi.json")["paths"].items()
+        for method, route in methods.items()
+        if not path.startswith("/v1/login/")
+    ]
     assert len(routes) > 70
 
     def is_refused(method, path):
-        response = mesh.request(method, path, {**headers, **SAME_ORIGIN, "Content-Type": "application/json"}, "{}" if method == "POST" else None)
+        response = mesh.request(
+            method, path, {**headers, **SAME_ORIGIN, "Content-Type": "application/json"}, "{}" if method == "POST" else None
+        )
         return response.status >= 400 and re.search("|".join(codes).encode(), response.read())
 
     return {name for method, path, name in routes if not is_refused(method, path)}
@@ -101,7 +114,9 @@ class Scopes(WithAccounts):
 
     def test_a_new_account_reads_without_decrypting(self):
         clerk = self.add()
-        self.assertEqual(ask(clerk, "GET", "/v1/tables/bank.people/rows/1")["row"], {"id": "1", "balance": "70", "phone": {"encrypted": "no_scope"}})
+        self.assertEqual(
+            ask(clerk, "GET", "/v1/tables/bank.people/rows/1")["row"], {"id": "1", "balance": "70", "phone": {"encrypted": "no_scope"}}
+        )
         self.assertEqual(outcome(ask(clerk, "GET", "/v1/tables/bank.people/rows/1/disclosure?field=phone")), "missing_scope")
         self.assertIn("needs the scope decrypt", mesh.tally("get", "bank.people", "1", "--as", self.name))
         self.assertIn("no: needs the scope write:bank", mesh.tally("account", "explain", self.name + "@hq", "bank.people"))
@@ -126,7 +141,9 @@ class Scopes(WithAccounts):
         for path in ("/v1/events/page?contract=bank", "/v1/deliveries?table=bank.people"):
             self.assertEqual(outcome(ask(clerk, "GET", path)), "missing_scope", path)
         foreign = f"/v1/operations/{send(mesh.bearer(), step('bank.pay'))['id']}?author=admin@hq"
-        self.assertEqual(["paid" in json.dumps(ask(reader, "GET", foreign)) for reader in (mesh.bearer("hq", "zhao"), clerk)], [True, False])
+        self.assertEqual(
+            ["paid" in json.dumps(ask(reader, "GET", foreign)) for reader in (mesh.bearer("hq", "zhao"), clerk)], [True, False]
+        )
         self.assertIn("identical", mesh.tally("compare", "--as", self.name))
         for path in ("/v1/search?q=1", "/v1/tables"):
             self.assertNotIn('"bank.people"', json.dumps(ask(clerk, "GET", path)), path)
@@ -148,7 +165,9 @@ class Scopes(WithAccounts):
             mesh.tally("account", "revoke", self.name, "--scope", "decrypt")
             yield json.dumps(step("bank.store", table="people", row={"id": 7}, expect={"phone": "555-0007"})).encode()
 
-        report = mesh.request("POST", "/v1/import", {**self.add("--scope", "write,decrypt"), "Content-Type": "application/x-ndjson"}, parts())
+        report = mesh.request(
+            "POST", "/v1/import", {**self.add("--scope", "write,decrypt"), "Content-Type": "application/x-ndjson"}, parts()
+        )
         self.assertEqual([refused.get("code") for refused in json.load(report)["refusals"]], ["missing_scope"])
 
     def test_a_scope_is_revoked_wholly_or_not_at_all(self):
@@ -164,7 +183,10 @@ class Scopes(WithAccounts):
         refusals = "missing_scope", "is no administrator", "is no auditor"
         for_all = {"isAlive", "isReady", "getSession", "logOut"}
         self.assertEqual(open_routes(nobody, *refusals), for_all)
-        self.assertEqual(open_routes(monitor, *refusals) - for_all, {"getMetrics", "getStatus", "getUsage", "getLinks", "getLoad", "getMesh", "listNodes"})
+        self.assertEqual(
+            open_routes(monitor, *refusals) - for_all,
+            {"getMetrics", "getStatus", "getUsage", "getLinks", "getLoad", "getMesh", "listNodes"},
+        )
 
     def test_a_stranger_gets_only_probes_and_logins(self):
         self.assertEqual(open_routes({"Authorization": "Bearer unknown"}, "forbidden", "overloaded"), {"isAlive", "isReady"})
@@ -178,7 +200,9 @@ class Scopes(WithAccounts):
     def test_a_synchronisation_gets_an_account_of_its_own(self):
         for name in ("first", "second"):
             (scratch / name).mkdir()
-            mesh.tally("sync", "init", scratch / name / "sync.toml", "--db", f"sqlite3://{scratch}/{name}/own.db", "--mirror", "bank.people")
+            mesh.tally(
+                "sync", "init", scratch / name / "sync.toml", "--db", f"sqlite3://{scratch}/{name}/own.db", "--mirror", "bank.people"
+            )
         mesh.tally("sync", "run", scratch / "first/sync.toml", "--once")
         scopes = {account["account"]: account["scopes"] for account in mesh.get("/v1/accounts")}
         self.assertEqual([scopes["sync@hq"], scopes["sync-2@hq"]], [["decrypt:bank"]] * 2)
@@ -191,8 +215,12 @@ class Traces(WithAccounts):
     def test_a_refused_transaction_is_logged_although_it_loses_its_arguments(self):
         clerk = self.add("--scope", "write")
         mesh.call("bank.forget", {"id": 3})
-        probe = {"steps": [step("bank.store", table="people", row={"id": 4}, add={"balance": -50}),
-                           step("bank.store", table="people", row={"id": 3}, expect="present")]}
+        probe = {
+            "steps": [
+                step("bank.store", table="people", row={"id": 4}, add={"balance": -50}),
+                step("bank.store", table="people", row={"id": 3}, expect="present"),
+            ]
+        }
         self.assertTrue(send(clerk, probe)["events_erased"])
         self.assertEqual([(entry["kind"], entry["table"], entry["rows"]) for entry in self.entries()], [("write", "bank.people", 2)])
 
@@ -206,14 +234,22 @@ class Traces(WithAccounts):
             pid = int((mesh.directory / node / "tallyd.pid").read_text().split()[0])
             os.kill(pid, signal.SIGSTOP)
             self.addCleanup(os.kill, pid, signal.SIGCONT)
-        guess = lambda phone: send(clerk, {"steps": [step("bank.store", table="people", row={"id": 5}, expect={"phone": phone})]}, "prepare=true")
+        guess = lambda phone: send(
+            clerk, {"steps": [step("bank.store", table="people", row={"id": 5}, expect={"phone": phone})]}, "prepare=true"
+        )
         self.assertEqual([outcome(guess("555-0005")), outcome(guess("wrong"))], ["audit_quota"] * 2)
 
     def test_an_administrator_has_no_way_to_change_the_audit_log(self):
         paths = mesh.get("/v1/openapi.json")["paths"]
         self.assertEqual({method for path in paths if path.startswith("/v1/audit") for method in paths[path]}, {"get"})
         anchor = step("audit.anchor", file="0" * 25, start=0, size_bytes=1, lines=1, sha256="00" * 32, keep_days=1, activity=[])
-        for operation in (anchor, *(step(f"audit.{action}", table="anchors", key=["hq", "0" * 25, 0], **more) for action, more in (("delete", {}), ("erase", {"reason": "x"})))):
+        for operation in (
+            anchor,
+            *(
+                step(f"audit.{action}", table="anchors", key=["hq", "0" * 25, 0], **more)
+                for action, more in (("delete", {}), ("erase", {"reason": "x"}))
+            ),
+        ):
             self.assertEqual(outcome(send(mesh.bearer(), operation)), "forbidden", operation)
 
     def test_an_invented_old_entry_in_a_new_file_does_not_verify(self):
@@ -227,10 +263,30 @@ class Traces(WithAccounts):
 
     def test_the_report_of_a_synchronisation_forgets_an_erased_row(self):
         process = self.add()
-        report = {"state": "running", "problem": "cannot store 4711", "lag_blocks": 0, "pending": 0, "oldest_pending_ms": 0, "refused": 1, "conflicts": 0,
-                  "rejected": 0, "unverified": 0, "instance": "", "location": "", "decisions": [],
-                  "entries": [{"number": 1, "status": "refused", "reason": "conflict", "table": "bank.people", "version": "a",
-                                              "row": {"id": "6", "balance": "4711"}}]}
+        report = {
+            "state": "running",
+            "problem": "cannot store 4711",
+            "lag_blocks": 0,
+            "pending": 0,
+            "oldest_pending_ms": 0,
+            "refused": 1,
+            "conflicts": 0,
+            "rejected": 0,
+            "unverified": 0,
+            "instance": "",
+            "location": "",
+            "decisions": [],
+            "entries": [
+                {
+                    "number": 1,
+                    "status": "refused",
+                    "reason": "conflict",
+                    "table": "bank.people",
+                    "version": "a",
+                    "row": {"id": "6", "balance": "4711"},
+                }
+            ],
+        }
         shown = lambda: json.dumps([{**sync, "age_ms": 0} for sync in ask(process, "GET", "/v1/syncs")])
         self.assertIn("decisions", ask(process, "POST", "/v1/syncs/erp", report))
         self.assertIn('"4711"', shown())
@@ -243,7 +299,11 @@ class Traces(WithAccounts):
 class Logins(WithAccounts):
     def session_from(self, response):
         answer = json.load(response)
-        return "proof" in answer and {**SAME_ORIGIN, "Cookie": response.headers["Set-Cookie"].split(";")[0], "Tallymesh-Proof": answer["proof"]}
+        return "proof" in answer and {
+            **SAME_ORIGIN,
+            "Cookie": response.headers["Set-Cookie"].split(";")[0],
+            "Tallymesh-Proof": answer["proof"],
+        }
 
     def log_in(self, headers):
         return self.session_from(mesh.request("POST", "/v1/session", {**headers, **SAME_ORIGIN}))
@@ -262,7 +322,10 @@ class Logins(WithAccounts):
     def test_a_login_does_not_tell_which_accounts_exist(self):
         self.add()
         self.assertTrue(self.accept(self.invite(mesh.bearer())))
-        answers = [ask(SAME_ORIGIN, "POST", "/v1/login/password", {"account": name, "password": "wrong", "code": "000000"}) for name in (self.name, "zhao", "unknown")]
+        answers = [
+            ask(SAME_ORIGIN, "POST", "/v1/login/password", {"account": name, "password": "wrong", "code": "000000"})
+            for name in (self.name, "zhao", "unknown")
+        ]
         self.assertEqual((outcome(answers[0]), answers), ("wrong_login", answers[:1] * 3))
 
     def test_the_invitation_of_a_session_never_logs_in_an_administrator(self):
@@ -294,9 +357,13 @@ class Logins(WithAccounts):
     def test_a_session_neither_removes_its_node_nor_grants_settle_or_erase(self):
         stolen = self.log_in(mesh.bearer())
         self.add("--scope", "erase")
-        for operation in (step("mesh.change_account", name=self.name, active=True), step("mesh.remove_node", name="hq"), step("mesh.approve", proposal="0" * 32, delete_misfits="coop"),
-                          step("mesh.add_account", name="thief", scopes=["erase:bank"]),
-                          step("mesh.change_account", name=self.name, grant_scopes=["write", "settle"])):
+        for operation in (
+            step("mesh.change_account", name=self.name, active=True),
+            step("mesh.remove_node", name="hq"),
+            step("mesh.approve", proposal="0" * 32, delete_misfits="coop"),
+            step("mesh.add_account", name="thief", scopes=["erase:bank"]),
+            step("mesh.change_account", name=self.name, grant_scopes=["write", "settle"]),
+        ):
             refusal = send(stolen, operation)
             self.assertEqual((refusal["status"], refusal["detail"][:16]), (403, "a session cannot"), operation)
         self.assertEqual(outcome(send(stolen, step("mesh.change_account", name=self.name, grant_scopes=["write"]))), "done")
@@ -313,18 +380,29 @@ class Members(WithAccounts):
         self.assertIn(self.name, json.dumps(accounts))
 
     def test_one_row_holds_up_neither_checkpoints_nor_a_version(self):
-        card = lambda node, key, number: mesh.call("bank.store", {"table": "cards", "row": {"node": node, "id": key, "number": number}}, node=node)
+        card = lambda node, key, number: mesh.call(
+            "bank.store", {"table": "cards", "row": {"node": node, "id": key, "number": number}}, node=node
+        )
         card("coop", 1, "a")
-        (scratch / "bank.lua").write_text((HERE / "members.lua").read_text().replace("version = 1", "version = 2").replace("-- UNIQUE", 'unique = { {"number"} },')
-                                          .replace("-- REFERENCES", "references ="))
+        (scratch / "bank.lua").write_text(
+            (HERE / "members.lua")
+            .read_text()
+            .replace("version = 1", "version = 2")
+            .replace("-- UNIQUE", 'unique = { {"number"} },')
+            .replace("-- REFERENCES", "references =")
+        )
         mesh.tally("contract", "propose", scratch / "bank.lua")
         proposal = wait_for(lambda: [row["id"] for row in rows("mesh.proposals") if row["state"] == "voting"])[0]
         self.assertIn("is for a change that waits", run("contract", "approve", proposal, "--delete-misfits", "service").stderr)
         card("service", 1, "a")
         card("coop", 1, "b")
         card("coop", 1, "a")  # the honest row is the newer one
-        mesh.call("bank.store", {"table": "charges", "row": {"node": "service", "id": 1, "card": 1}},
-                  {"table": "disputes", "row": {"node": "service", "id": 1}}, node="service")
+        mesh.call(
+            "bank.store",
+            {"table": "charges", "row": {"node": "service", "id": 1, "card": 1}},
+            {"table": "disputes", "row": {"node": "service", "id": 1}},
+            node="service",
+        )
         for node in ("hq", "coop", "platform"):
             mesh.tally("contract", "approve", proposal, "--node", node)
         wait_for(lambda: rows("mesh.progress")[0]["phase"] == "waiting")

@@ -42,8 +42,14 @@ def store(**row):
 class Responses(unittest.TestCase):
     def setUp(self):
         self.mesh = Mesh(options.programs, Path(self.enterContext(tempfile.TemporaryDirectory())) / "mesh")
-        self.mesh.tally("init", self.mesh.directory, "--nodes", "hq:level1,coop:level2,platform:level3,service:service",
-                        "--contract", HERE / "responses.lua")
+        self.mesh.tally(
+            "init",
+            self.mesh.directory,
+            "--nodes",
+            "hq:level1,coop:level2,platform:level3,service:service",
+            "--contract",
+            HERE / "responses.lua",
+        )
         config = self.mesh.directory / "hq/node.toml"
         config.write_text(config.read_text().replace("[gateway]\n", '[gateway]\nwebhook_targets = ["127.0.0.1"]\n'))
         self.addCleanup(self.mesh.tally, "down", "--force")
@@ -99,8 +105,11 @@ class Responses(unittest.TestCase):
         self.send("POST", "/v1/operations", store(id="A", colour="red"), 422)
         self.send("POST", "/v1/operations?prepare=true", store(id="A", card="1"))
         lines = [store(id="A", count="2"), store(id="B", count="3"), {"contract": "none"}]
-        statuses = {line["status"] for query in ("wait=finalized&unchanged=skip", "wait=accepted", "dry_run=true", "prepare=true")
-                    for line in self.send("POST", f"/v1/operations?{query}", lines)}
+        statuses = {
+            line["status"]
+            for query in ("wait=finalized&unchanged=skip", "wait=accepted", "dry_run=true", "prepare=true")
+            for line in self.send("POST", f"/v1/operations?{query}", lines)
+        }
         self.assertEqual(statuses, {"finalized", "accepted", "skipped", "tried", "prepared", "refused"})
         self.assertTrue(self.send("POST", "/v1/import", lines)["refusals"])
         erased = self.submit(operation("erase", table="items", key=["B"], reason="asked"))
@@ -116,11 +125,20 @@ class Responses(unittest.TestCase):
     def use_queries(self):
         for name in ({}, {"name": "admin"}):
             self.submit(operation("set_display_name", "mesh", display_name="Head office", **name))
-        for path in ("/livez", "/readyz", "/metrics", "/soap/shop?wsdl", f"{ITEM}?last_change=true", f"{ITEM}/history?calls=true",
-                     f"{ITEM}/access"):
+        for path in (
+            "/livez",
+            "/readyz",
+            "/metrics",
+            "/soap/shop?wsdl",
+            f"{ITEM}?last_change=true",
+            f"{ITEM}/history?calls=true",
+            f"{ITEM}/access",
+        ):
             self.get(path)
-        for path in ("status usage openapi.json tables digest search?q=A search?q=1 blocks?from=1&limit=1 blocks/1 epochs contracts "
-                     "contracts/shop session parties accounts mesh mesh/links mesh/load nodes why jobs events").split():
+        for path in (
+            "status usage openapi.json tables digest search?q=A search?q=1 blocks?from=1&limit=1 blocks/1 epochs contracts "
+            "contracts/shop session parties accounts mesh mesh/links mesh/load nodes why jobs events"
+        ).split():
             self.get(f"/v1/{path}")
         self.get(f"/v1/blocks/{self.get(f'{ITEM}/history')['changes'][0]['height']}/operations?from=0&limit=1")
         for path in ("rows?last_change=true", "rows?count=2&descending=true", "changes?calls=true", "access", "snapshot"):
@@ -128,8 +146,13 @@ class Responses(unittest.TestCase):
         self.get("/v1/tables/shop.none/rows", status=404)
         self.get("/v1/status", status=401, headers={"Authorization": "Bearer wrong"})
         self.send("POST", "/v1/jobs/sql", '{"query": "select 1"}\n', media_type="application/octet-stream")
-        self.send("POST", "/soap/shop", '<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body>'
-                  '<Get_items xmlns="urn:tallymesh:shop"><id>A</id></Get_items></s:Body></s:Envelope>', media_type="text/xml")
+        self.send(
+            "POST",
+            "/soap/shop",
+            '<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body>'
+            '<Get_items xmlns="urn:tallymesh:shop"><id>A</id></Get_items></s:Body></s:Envelope>',
+            media_type="text/xml",
+        )
 
     def use_encryption(self):
         self.assertTrue(self.get("/v1/encryption")["fields"])
@@ -140,7 +163,7 @@ class Responses(unittest.TestCase):
 
     def use_events(self):
         self.mesh.tally("delivery", "send", "shop.items", "A", "--to", "hq", "--deadline", "3600")
-        delivery, = self.get("/v1/deliveries")["deliveries"]
+        (delivery,) = self.get("/v1/deliveries")["deliveries"]
         self.assertIn("deadline_ms", delivery)
         self.get("/v1/lateness")
         self.get(f"{ITEM}/deliveries")
@@ -157,17 +180,46 @@ class Responses(unittest.TestCase):
 
     def use_local_data(self):
         height = self.get("/v1/status")["height"]
-        self.submit(operation("open", "reconciliation", subject="shop.items", height=height, cause="count differs", rows=1, keys="A",
-                              fields="count", to="coop"))
-        self.send("POST", "/v1/comparisons/nightly", {"table": "shop.items", "result": "different", "duration_ms": 5, "height": height,
-                                                      "differences": 1, "causes": [{"cause": "count", "rows": 1}], "failure": ""})
-        discrepancy, = self.get("/v1/discrepancies")["discrepancies"]
+        self.submit(
+            operation(
+                "open",
+                "reconciliation",
+                subject="shop.items",
+                height=height,
+                cause="count differs",
+                rows=1,
+                keys="A",
+                fields="count",
+                to="coop",
+            )
+        )
+        self.send(
+            "POST",
+            "/v1/comparisons/nightly",
+            {
+                "table": "shop.items",
+                "result": "different",
+                "duration_ms": 5,
+                "height": height,
+                "differences": 1,
+                "causes": [{"cause": "count", "rows": 1}],
+                "failure": "",
+            },
+        )
+        (discrepancy,) = self.get("/v1/discrepancies")["discrepancies"]
         wait_for(lambda: self.get("/v1/copies")["copies"])
         self.send("DELETE", "/v1/comparisons/nightly")
         self.assertTrue(self.get(f"/v1/discrepancies/{discrepancy['id']}")["rows"])
         entry = {"number": 1, "status": "conflict", "reason": "conflict", "table": "shop.items", "version": "v1", "row": {"id": "A"}}
-        report = {"state": "running", "problem": "", "instance": "", "location": "", "entries": [entry], "decisions": [],
-                  **dict.fromkeys("lag_blocks pending oldest_pending_ms refused conflicts rejected unverified".split(), 0)}
+        report = {
+            "state": "running",
+            "problem": "",
+            "instance": "",
+            "location": "",
+            "entries": [entry],
+            "decisions": [],
+            **dict.fromkeys("lag_blocks pending oldest_pending_ms refused conflicts rejected unverified".split(), 0),
+        }
         self.send("POST", "/v1/syncs/erp", report)
         self.send("POST", "/v1/syncs/erp/decisions", {"account": "admin@hq", "number": 1, "version": "v1", "action": "retry"}, 202)
         self.assertTrue(self.send("POST", "/v1/syncs/erp", report)["decisions"])
@@ -181,7 +233,9 @@ class Responses(unittest.TestCase):
         self.mesh.tally("account", "add", "clerk")
         self.send("POST", "/v1/accounts/clerk/token")
         self.send("POST", "/v1/session/activity")
-        step = lambda name, status=200, **body: self.send("POST", f"/v1/login/{name}", body, status, headers={"Sec-Fetch-Site": "same-origin"})
+        step = lambda name, status=200, **body: self.send(
+            "POST", f"/v1/login/{name}", body, status, headers={"Sec-Fetch-Site": "same-origin"}
+        )
         secret = self.send("POST", "/v1/accounts/clerk/invitation")["path"].split("/")[-1]
         key = step("invitation", secret=secret)["key"]
         step("enrolment", secret=secret, password="a long enough phrase", code=totp(key))
@@ -202,17 +256,26 @@ class Responses(unittest.TestCase):
         self.get("/v1/audit/entries?table=shop.items&key=A")
 
     def test_every_route_answers_as_described_and_is_audited(self):
-        for use in (self.use_operations, self.use_queries, self.use_encryption, self.use_events, self.use_local_data, self.use_sessions,
-                    self.use_audit):
+        for use in (
+            self.use_operations,
+            self.use_queries,
+            self.use_encryption,
+            self.use_events,
+            self.use_local_data,
+            self.use_sessions,
+            self.use_audit,
+        ):
             use()
         routes = {route["operationId"]: route["x-audit"] for methods in self.document["paths"].values() for route in methods.values()}
         self.assertEqual(set(routes) - self.succeeded, {"compareTable"}, "add a request; only this one has no JSON or text at all")
         entries = [entry for entry in self.get("/v1/audit/entries?limit=1000")["entries"] if entry["kind"] != "refusal"]
         unlogged = routes.items() - {(entry["action"], entry["kind"]) for entry in entries}
         self.assertEqual([name for name, rule in unlogged if not rule.startswith("exempt: ")], [])
-        self.assertEqual({entry["action"] for entry in entries if routes.get(entry["action"], "").startswith("exempt: ")},
-                         {"submitOperation", "importOperations", "acknowledgeDeliveries", "listDeliveries", "listEvents"},
-                         "exempt routes are logged when they show or write rows")
+        self.assertEqual(
+            {entry["action"] for entry in entries if routes.get(entry["action"], "").startswith("exempt: ")},
+            {"submitOperation", "importOperations", "acknowledgeDeliveries", "listDeliveries", "listEvents"},
+            "exempt routes are logged when they show or write rows",
+        )
 
 
 if __name__ == "__main__":

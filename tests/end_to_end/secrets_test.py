@@ -15,8 +15,16 @@ sys.path.append(str(HERE.parent / "console"))
 from mesh import Mesh, run_tests, wait_for
 
 NODES = {"hq": "level1", "coop": "level2", "platform": "level3", "service": "service", "spare": "level3"}
-HOSTED = {"mall": "level2@service", "shop": "level3@service", "mover": "level3@service", "visitor": "level3@service",
-          "archive": "level3@service", "runner": "level3@service", "leaver": "level3@service", "orphan": "level3@spare"}
+HOSTED = {
+    "mall": "level2@service",
+    "shop": "level3@service",
+    "mover": "level3@service",
+    "visitor": "level3@service",
+    "archive": "level3@service",
+    "runner": "level3@service",
+    "leaver": "level3@service",
+    "orphan": "level3@spare",
+}
 
 
 class Party:
@@ -28,7 +36,11 @@ class Party:
 
     def text(self, path, body=None):
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
-        return mesh.request("GET" if body is None else "POST", path, headers, body and json.dumps(body), self.node).read().decode(errors="replace")
+        return (
+            mesh.request("GET" if body is None else "POST", path, headers, body and json.dumps(body), self.node)
+            .read()
+            .decode(errors="replace")
+        )
 
     def ask(self, path, body=None):
         return json.loads(self.text(path, body))
@@ -47,8 +59,12 @@ class Party:
         return receipt
 
     def tally(self, *words):
-        return subprocess.run([mesh.programs / "tally", *words, "--url", f"http://{mesh.address(self.node)}", "--token", self.token],
-                              env={"TALLYMESH_MESH": mesh.directory}, capture_output=True, text=True)
+        return subprocess.run(
+            [mesh.programs / "tally", *words, "--url", f"http://{mesh.address(self.node)}", "--token", self.token],
+            env={"TALLYMESH_MESH": mesh.directory},
+            capture_output=True,
+            text=True,
+        )
 
 
 def catch_up():
@@ -58,7 +74,7 @@ def catch_up():
 
 def change(party, **entry):
     """The voters change one party. After a move, its new host issues a token."""
-    for node in voters[:len(voters) - (len(voters) - 1) // 3]:
+    for node in voters[: len(voters) - (len(voters) - 1) // 3]:
         parties[node].call("mesh.set_parties", parties=[{"name": party.name, **entry}])
     if "host" in entry:
         party.node = entry["host"]
@@ -68,8 +84,15 @@ def change(party, **entry):
 def setUpModule():
     global mesh, voters, parties
     mesh = Mesh(options.programs, Path(unittest.enterModuleContext(tempfile.TemporaryDirectory())) / "mesh")
-    mesh.tally("init", mesh.directory, "--nodes", ",".join(map(":".join, NODES.items())), "--contract", HERE / "secrets.lua",
-               *(word for each in HOSTED.items() for word in ("--party", ":".join(each))))
+    mesh.tally(
+        "init",
+        mesh.directory,
+        "--nodes",
+        ",".join(map(":".join, NODES.items())),
+        "--contract",
+        HERE / "secrets.lua",
+        *(word for each in HOSTED.items() for word in ("--party", ":".join(each))),
+    )
     unittest.addModuleCleanup(mesh.tally, "down", "--force")
     mesh.tally("up", "--timeout", "120")
     voters, parties = list(NODES), {name: Party(name) for name in (*NODES, *HOSTED)}
@@ -88,12 +111,24 @@ class Books(unittest.TestCase):
         hq.call("settlement.close_period", period="p")
 
     def ways_that_show_the_amount(self, reader):
-        keys = {"accounts": "CNY,mall", "entries": "CNY,mall,1", "statements": "p,CNY,coop,mall", "positions": "p,CNY,mall",
-                "payments": "p,CNY,mall,coop"}
-        paths = [f"/v1/tables/settlement.{table}/{rest}" for table, key in keys.items()
-                 for rest in ("rows", "changes", f"rows/{key}", f"rows/{key}/history", f"rows/{key}/proof")]
-        paths += [f"/v1/operations/{self.charge}/trace?author=admin@shop", "/v1/events/page?after=0-0&contract=settlement",
-                  "/v1/search?q=CNY,mall", "/v1/tables/settlement.entries/rows?period=p&currency=CNY&payer=mall&payee=coop"]
+        keys = {
+            "accounts": "CNY,mall",
+            "entries": "CNY,mall,1",
+            "statements": "p,CNY,coop,mall",
+            "positions": "p,CNY,mall",
+            "payments": "p,CNY,mall,coop",
+        }
+        paths = [
+            f"/v1/tables/settlement.{table}/{rest}"
+            for table, key in keys.items()
+            for rest in ("rows", "changes", f"rows/{key}", f"rows/{key}/history", f"rows/{key}/proof")
+        ]
+        paths += [
+            f"/v1/operations/{self.charge}/trace?author=admin@shop",
+            "/v1/events/page?after=0-0&contract=settlement",
+            "/v1/search?q=CNY,mall",
+            "/v1/tables/settlement.entries/rows?period=p&currency=CNY&payer=mall&payee=coop",
+        ]
         # A proof has the amount in binary.
         shown = {path: '"proof"' in answer or "7777.77" in answer for path in paths for answer in [reader.text(path)]}
         for words in (("export", "settlement.entries"), ("sql", "select amount from settlement.entries")):
@@ -124,7 +159,9 @@ class Books(unittest.TestCase):
     def test_tools_say_that_they_see_a_part(self):
         for words in (("balances",), ("netting", "p"), ("statements", "p")):
             own, whole = shop.tally("settle", *words), hq.tally("settle", *words)
-            self.assertEqual(("only what concerns shop" in own.stderr, "12.00" in own.stdout, "mall" in own.stdout), (True, True, False), own)
+            self.assertEqual(
+                ("only what concerns shop" in own.stderr, "12.00" in own.stdout, "mall" in own.stdout), (True, True, False), own
+            )
             self.assertEqual((whole.stderr, "mall" in whole.stdout), ("", True))
         foreign = shop.tally("settle", "statement", "p", "mall", "coop")
         self.assertIn("shop reads only its own statements", foreign.stderr)
@@ -163,8 +200,10 @@ class Encryption(unittest.TestCase):
         for owner in trio:
             self.store(owner, owner.name, "a", own="secret")
         for owner in trio:
-            self.assertEqual([self.read(reader, owner.name, "a", "own") for reader in trio],
-                             ["secret" if reader is owner else "not_a_reader" for reader in trio])
+            self.assertEqual(
+                [self.read(reader, owner.name, "a", "own") for reader in trio],
+                ["secret" if reader is owner else "not_a_reader" for reader in trio],
+            )
         again = {"table": "cards", "row": {"party": "mall", "id": "a", "own": "secret"}}
         self.assertEqual([author.send("desk.store", **again)["result"] for author in (mall, shop)], ["no_change", "done"])
 
@@ -174,8 +213,11 @@ class Encryption(unittest.TestCase):
         change(visitor, tier="level2")
         self.assertEqual(self.read(visitor, "hq", "early", "shared"), "no_key")
         row = next(row for row in hq.rows("encryption.keys") if (row["reader"], row["field"]) == ("mall", "shared"))
-        platform.call("encryption.share", **{name: row[name] for name in ("id", "table", "field", "scope")},
-                      wraps=[{"reader": "visitor", "reader_key": row["reader_key"], "wrap": row["wrap"]}])
+        platform.call(
+            "encryption.share",
+            **{name: row[name] for name in ("id", "table", "field", "scope")},
+            wraps=[{"reader": "visitor", "reader_key": row["reader_key"], "wrap": row["wrap"]}],
+        )
         self.assertEqual(self.read(visitor, "hq", "early", "shared"), "no_key")
         self.assertIn("Shared", service.tally("encryption", "share", "visitor", "--all", "--yes").stdout)
         self.assertEqual(self.read(visitor, "hq", "early", "shared"), "early")
@@ -227,7 +269,9 @@ class Erasure(unittest.TestCase):
         self.erase("a")
         self.assert_attesters(set(voters) - {"service"})
         self.assertRegex(self.certificate(), "waiting for .*database archive/db")
-        archive.call("erasure.confirm", name="db", instance="1", erasures=[{"id": self.order["id"], "node": "hq", "number": 0, "result": "erased"}])
+        archive.call(
+            "erasure.confirm", name="db", instance="1", erasures=[{"id": self.order["id"], "node": "hq", "number": 0, "result": "erased"}]
+        )
         self.assert_attesters(set(voters))
         self.assertRegex(self.certificate(), "archive/db +has erased it(.|\n)*\ncomplete")
         archive.call("erasure.end_copy", name="db", state="destroyed")

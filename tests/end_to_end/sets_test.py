@@ -101,7 +101,9 @@ class Sets(unittest.TestCase):
         store("id amount note", ["e4", 4, None], ["e1", 1, marks[1]], expect="absent", atomic=False)
         wait_for(lambda: all(map(is_on_disk, marks[:2])))
         mesh.tally("erase", "shop.items", "e1", "--reason", "asked")
-        self.assertEqual(store("id amount note", ["e4", 5, None], ["e1", 1, marks[2]], expect="present", atomic=False)["result"], "wrong_state")
+        self.assertEqual(
+            store("id amount note", ["e4", 5, None], ["e1", 1, marks[2]], expect="present", atomic=False)["result"], "wrong_state"
+        )
         mesh.tally("compare")
         wait_for(lambda: not any(map(is_on_disk, marks)))
         self.assertEqual(amounts("e1", "e2", "e4"), [None, "2", "4"])

@@ -44,7 +44,9 @@ class Load:
                 row = {"code": f"{next(self.numbers):09}", "name": node, "areaCode": "110101", "cityCode": "1101", "provinceCode": "11"}
                 body = json.dumps({"contract": "divisions", "action": "store", "arguments": {"table": "streets", "row": row}})
                 began = time.monotonic()
-                response = self.mesh.request("POST", "/v1/operations?wait=finalized", {**self.mesh.bearer(node), "Content-Type": "application/json"}, body, node)
+                response = self.mesh.request(
+                    "POST", "/v1/operations?wait=finalized", {**self.mesh.bearer(node), "Content-Type": "application/json"}, body, node
+                )
                 assert response.status == 200, response.read()
                 self.waits.append(time.monotonic() - began)
                 self.written[node] += 1
@@ -52,8 +54,10 @@ class Load:
     def goes_on(self):
         """Waits until each node that is not paused has finalized five more writes."""
         goals = {node: count + 5 for node, count in self.written.items() if node not in self.paused}
-        wait_for(lambda: all(self.written[node] >= goal for node, goal in goals.items()) or any(writer.done() for writer in self.writers),
-                 lambda: f"the writes are {self.written}, not {goals}")
+        wait_for(
+            lambda: all(self.written[node] >= goal for node, goal in goals.items()) or any(writer.done() for writer in self.writers),
+            lambda: f"the writes are {self.written}, not {goals}",
+        )
         for writer in self.writers:
             if writer.done():
                 writer.result()
@@ -80,12 +84,25 @@ class Rolling(unittest.TestCase):
         self.addCleanup(self.old.tally, "down", "--force")
         self.old.tally("up", "--timeout", "120")
         streets = self.scratch / "streets.csv"
-        streets.write_text("code,name,areaCode,cityCode,provinceCode\n"
-                           + "".join(f"{i:09},{os.urandom(32).hex()},110101,1101,11\n" for i in range(STREETS)))
+        streets.write_text(
+            "code,name,areaCode,cityCode,provinceCode\n"
+            + "".join(f"{i:09},{os.urandom(32).hex()},110101,1101,11\n" for i in range(STREETS))
+        )
         self.old.tally("store", streets, "--table", "divisions.streets")
         self.sync_file = self.scratch / "sync.toml"
-        self.old.tally("sync", "init", self.sync_file, "--db", f"sqlite3://{self.scratch}/erp.db", "--node", "coop",
-                       "--mirror", "divisions.streets", "--both-ways", "provinces=divisions.provinces")
+        self.old.tally(
+            "sync",
+            "init",
+            self.sync_file,
+            "--db",
+            f"sqlite3://{self.scratch}/erp.db",
+            "--node",
+            "coop",
+            "--mirror",
+            "divisions.streets",
+            "--both-ways",
+            "provinces=divisions.provinces",
+        )
         self.old.tally("sync", "run", self.sync_file, "--once")
         self.sync = None
         self.addCleanup(self.run_sync, None)
@@ -188,8 +205,9 @@ class Rolling(unittest.TestCase):
         # There is no way back, but a backup from before still works.
         self.assertIn("install that release again", self.refusal(self.old.programs / "tally", "sync", "run", self.sync_file, "--once"))
         self.new.tally("down", "--node", "service")
-        self.assertIn("install that release again",
-                      self.refusal(self.old.programs / "tallyd", "--config", self.old.directory / "service/node.toml"))
+        self.assertIn(
+            "install that release again", self.refusal(self.old.programs / "tallyd", "--config", self.old.directory / "service/node.toml")
+        )
         (self.old.directory / "service").rename(self.scratch / "lost")
         self.new.tally("backup", "restore", self.scratch / "before")
         self.new.tally("up", "--node", "service", "--timeout", "120")

@@ -23,6 +23,7 @@ RECEIPT = {"id": ID, "status": "finalized", "height": 7, "ok": True, "result": "
 
 # --- What a gateway can answer. Each is a function of the handler.
 
+
 def reply(body, status=200, headers=()):
     def send(handler):
         raw = body if isinstance(body, bytes) else json.dumps(body).encode()
@@ -31,6 +32,7 @@ def reply(body, status=200, headers=()):
             handler.send_header(name, value)
         handler.end_headers()
         handler.wfile.write(raw)
+
     return send
 
 
@@ -40,12 +42,14 @@ def problem(status, code, headers=()):
 
 def raw(start, repeated=b"", pause_s=0):
     """Then closes the connection."""
+
     def send(handler):
         handler.close_connection = True
         handler.wfile.write(start)
         while repeated:
             handler.wfile.write(repeated)
             time.sleep(pause_s)
+
     return send
 
 
@@ -66,7 +70,15 @@ def page(numbers, cursor, **more):
     return reply({"rows": [{"key": [str(each)], "row": {"id": str(each)}} for each in numbers], "next": cursor, **more})
 
 
-ENTRY = {"height": 5, "time_ms": 1793867400123, "operation": ID, "author": "li-na@hq", "action": "store", "before": None, "after": {"id": "1"}}
+ENTRY = {
+    "height": 5,
+    "time_ms": 1793867400123,
+    "operation": ID,
+    "author": "li-na@hq",
+    "action": "store",
+    "before": None,
+    "after": {"id": "1"},
+}
 
 
 def history(cursor, *entries):
@@ -118,7 +130,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
 class WithProbe:
     @classmethod
     def setUpClass(cls):
-        environment = {**os.environ, "PYTHONPATH": str(HERE.parents[2] / "tools/client/python"), "PYTHONDONTWRITEBYTECODE": "1", "TZ": "Asia/Shanghai"}
+        environment = {
+            **os.environ,
+            "PYTHONPATH": str(HERE.parents[2] / "tools/client/python"),
+            "PYTHONDONTWRITEBYTECODE": "1",
+            "TZ": "Asia/Shanghai",
+        }
         cls.probe = cls.enterClassContext(subprocess.Popen(cls.command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment))
         cls.addClassCleanup(cls.probe.kill)
         cls.scratch = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
@@ -142,14 +159,42 @@ class WithProbe:
         return server
 
     def connect(self, *gateways, signs=False, timeout_ms=20000, retry_for_ms=0, **options):
-        self.assertIsNone(self.ask("connect", gateways=[[each.url, "token"] for each in gateways], key_file=self.key_file if signs else None,
-                                   timeout_ms=timeout_ms, retry_for_ms=retry_for_ms, **options))
+        self.assertIsNone(
+            self.ask(
+                "connect",
+                gateways=[[each.url, "token"] for each in gateways],
+                key_file=self.key_file if signs else None,
+                timeout_ms=timeout_ms,
+                retry_for_ms=retry_for_ms,
+                **options,
+            )
+        )
 
     def certificate(self):
         """A new one for 127.0.0.1: its file, and the context of a server."""
         key, certificate = str(self.scratch / "tls.key"), str(self.scratch / "tls.pem")
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", key, "-out", certificate,
-                        "-subj", "/CN=hq", "-addext", "subjectAltName=IP:127.0.0.1"], check=True, capture_output=True)
+        subprocess.run(
+            [
+                "openssl",
+                "req",
+                "-x509",
+                "-newkey",
+                "ec",
+                "-pkeyopt",
+                "ec_paramgen_curve:P-256",
+                "-nodes",
+                "-keyout",
+                key,
+                "-out",
+                certificate,
+                "-subj",
+                "/CN=hq",
+                "-addext",
+                "subjectAltName=IP:127.0.0.1",
+            ],
+            check=True,
+            capture_output=True,
+        )
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(certificate, key)
         return certificate, tls
@@ -189,12 +234,28 @@ class Vectors(WithProbe):
 
     def test_values_of_the_language_are_exact_or_refused(self):
         for native, field, text in [
-                ("float", "double", "0.5"), ("float", "price", None), ("float", "total", None), ("long float", "single", None),
-                ("decimal", "price", "1250.00"), ("huge decimal", "price", None), ("huge decimal", "count", None), ("huge decimal", "double", None),
-                ("huge integer", "count", None), ("huge integer", "total", "18446744073709551616.0000000000"), ("true", "price", None),
-                ("half a pair", "name", None), ("bytes", "raw", "00ff"), ("uuid", "ref", "00000000-0000-0000-0000-00000000000a"),
-                ("date", "day", "0001-02-03"), ("local time", "day", None), ("local time", "at", None), ("local time", "wall", "2026-11-05T16:30:00.000000"),
-                ("time in China", "at", "2026-11-04T23:30:00.000000Z"), ("time in China", "wall", None), ("nanoseconds", "at", None)]:
+            ("float", "double", "0.5"),
+            ("float", "price", None),
+            ("float", "total", None),
+            ("long float", "single", None),
+            ("decimal", "price", "1250.00"),
+            ("huge decimal", "price", None),
+            ("huge decimal", "count", None),
+            ("huge decimal", "double", None),
+            ("huge integer", "count", None),
+            ("huge integer", "total", "18446744073709551616.0000000000"),
+            ("true", "price", None),
+            ("half a pair", "name", None),
+            ("bytes", "raw", "00ff"),
+            ("uuid", "ref", "00000000-0000-0000-0000-00000000000a"),
+            ("date", "day", "0001-02-03"),
+            ("local time", "day", None),
+            ("local time", "at", None),
+            ("local time", "wall", "2026-11-05T16:30:00.000000"),
+            ("time in China", "at", "2026-11-04T23:30:00.000000Z"),
+            ("time in China", "wall", None),
+            ("nanoseconds", "at", None),
+        ]:
             with self.subTest(native=native, field=field):
                 answer = self.ask("value", tables=VECTORS["tables"], field=field, native=native)
                 self.assertEqual(answer.get("text"), text, answer)
@@ -202,9 +263,16 @@ class Vectors(WithProbe):
     def test_operations_have_these_encodings_digests_and_signatures(self):
         for each in VECTORS["operations"]:
             with self.subTest(each["name"]):
-                answer = self.ask("sign", operation=each["operation"], key_file=self.key_file,
-                                  **{name: VECTORS[name] for name in ("tables", "contracts", "session", "valid_until")})
-                self.assertEqual((answer["encoding"], answer["digest"], answer["body"]["signature"]), (each["encoding"], each["digest"], each["signature"]))
+                answer = self.ask(
+                    "sign",
+                    operation=each["operation"],
+                    key_file=self.key_file,
+                    **{name: VECTORS[name] for name in ("tables", "contracts", "session", "valid_until")},
+                )
+                self.assertEqual(
+                    (answer["encoding"], answer["digest"], answer["body"]["signature"]),
+                    (each["encoding"], each["digest"], each["signature"]),
+                )
 
     def test_streams_continue_after_their_last_whole_event(self):
         for each in VECTORS["streams"]:
@@ -220,13 +288,26 @@ class Faults(WithProbe):
     def test_an_unclear_answer_to_an_operation_is_an_unknown_outcome_with_its_id(self):
         whole = json.dumps(RECEIPT).encode()
         for name, answer in {
-                "no answer": raw(b""), "429": problem(429, "overloaded"), "503": problem(503, "unavailable"), "500": problem(500, "internal"), "pending": reply({"id": ID, "status": "pending"}, 202),
-                "a proxy": reply(b"<html>", 403), "a redirect": reply(b"", 307, {"Location": "/"}), "no content": raw(b"HTTP/1.1 204 X\r\n\r\n"),
-                "truncated": raw(OK + b"Content-Length: 999\r\n\r\n" + whole), "no last chunk": raw(CHUNKED + b"%x\r\n%s\r\n" % (len(whole), whole)),
-                "a negative chunk": raw(CHUNKED + b"-5\r\n" + whole), "no HTTP": raw(b"SSH-2.0\r\n"), "null": reply(None), "no UTF-8": reply(whole.replace(b'""', b'"\xff"')),
-                "another id": reply({**RECEIPT, "id": "0" * 32}), "a contradiction": reply({**RECEIPT, "result": "conflict"}),
-                "deep": reply(b"[" * 100000), "a long number": reply(whole.replace(b": 7", b": " + b"7" * 1000000)),
-                **{f"height {each}": reply({**RECEIPT, "height": each}) for each in (2**63, -1, 7.5, "7", True, None)}}.items():
+            "no answer": raw(b""),
+            "429": problem(429, "overloaded"),
+            "503": problem(503, "unavailable"),
+            "500": problem(500, "internal"),
+            "pending": reply({"id": ID, "status": "pending"}, 202),
+            "a proxy": reply(b"<html>", 403),
+            "a redirect": reply(b"", 307, {"Location": "/"}),
+            "no content": raw(b"HTTP/1.1 204 X\r\n\r\n"),
+            "truncated": raw(OK + b"Content-Length: 999\r\n\r\n" + whole),
+            "no last chunk": raw(CHUNKED + b"%x\r\n%s\r\n" % (len(whole), whole)),
+            "a negative chunk": raw(CHUNKED + b"-5\r\n" + whole),
+            "no HTTP": raw(b"SSH-2.0\r\n"),
+            "null": reply(None),
+            "no UTF-8": reply(whole.replace(b'""', b'"\xff"')),
+            "another id": reply({**RECEIPT, "id": "0" * 32}),
+            "a contradiction": reply({**RECEIPT, "result": "conflict"}),
+            "deep": reply(b"[" * 100000),
+            "a long number": reply(whole.replace(b": 7", b": " + b"7" * 1000000)),
+            **{f"height {each}": reply({**RECEIPT, "height": each}) for each in (2**63, -1, 7.5, "7", True, None)},
+        }.items():
             with self.subTest(name):
                 self.connect(node := self.gateway(answer))
                 failure = self.ask("submit", operation=STORE)
@@ -256,7 +337,11 @@ class Faults(WithProbe):
             self.assertFails(self.ask("submit", operation=STORE), "Unavailable", "unreachable")
 
     def test_a_refusal_after_an_unclear_answer_is_no_failure(self):
-        self.connect(self.gateway(problem(503, "unavailable")), self.gateway(problem(403, "forbidden"), problem(429, "overloaded"), reply(RECEIPT)), signs=True)
+        self.connect(
+            self.gateway(problem(503, "unavailable")),
+            self.gateway(problem(403, "forbidden"), problem(429, "overloaded"), reply(RECEIPT)),
+            signs=True,
+        )
         self.assertFails(self.ask("submit", operation=STORE), "OutcomeUnknown")
         self.connect(self.gateway(problem(503, "catching_up"), reply(RECEIPT)))
         self.assertFails(self.ask("submit"), "OutcomeUnknown")
@@ -274,13 +359,19 @@ class Faults(WithProbe):
         def take_and_fail(handler):
             handler.server.published.clear()
             raw(b"")(handler)
+
         other = self.gateway(problem(422, "unsigned_operation"))
         other.published["session"] = {**VECTORS["session"], "home_index": 3}
         self.connect(self.gateway(take_and_fail), other, signs=True)
         self.assertFails(self.ask("submit", operation=STORE), "OutcomeUnknown")
         sent = json.loads(other.requests[-1][2])
-        expected = self.ask("sign", operation=STORE, key_file=self.key_file, valid_until=sent["valid_until"],
-                            **{name: VECTORS[name] for name in ("tables", "contracts", "session")})
+        expected = self.ask(
+            "sign",
+            operation=STORE,
+            key_file=self.key_file,
+            valid_until=sent["valid_until"],
+            **{name: VECTORS[name] for name in ("tables", "contracts", "session")},
+        )
         self.assertEqual(sent["signature"], expected["body"]["signature"])
 
     def test_a_retry_waits_as_long_as_the_node_asks(self):
@@ -298,9 +389,22 @@ class Faults(WithProbe):
 
     def test_a_delivery_with_a_value_that_is_not_decrypted_stays_open(self):
         def deliveries(*causes):
-            return reply({"next": causes[-1][0], "deliveries": [
-                {"number": number, "table": "shop.notes", "key": [cause, "note"], "row": {"phone": {"encrypted": cause}}, "author": "li-na@hq"}
-                for number, cause in causes]})
+            return reply(
+                {
+                    "next": causes[-1][0],
+                    "deliveries": [
+                        {
+                            "number": number,
+                            "table": "shop.notes",
+                            "key": [cause, "note"],
+                            "row": {"phone": {"encrypted": cause}},
+                            "author": "li-na@hq",
+                        }
+                        for number, cause in causes
+                    ],
+                }
+            )
+
         gateway = self.gateway(deliveries((1, "no_scope")), deliveries((2, "no_key"), (3, "not_a_reader"), (4, "invalid")))
         self.connect(gateway)
         self.assertFails(self.ask("take", table="shop.notes", wait_ms=0, but=None), "Unavailable", "cannot_decrypt")
@@ -309,9 +413,13 @@ class Faults(WithProbe):
 
     def test_a_value_that_only_another_gateway_cannot_decrypt_is_an_error(self):
         key, row = ["", "secret"], {"phone": {"encrypted": "no_key"}}
-        for call, answer in [("get", reply({"key": key, "row": row})), ("rows", reply({"rows": [{"key": key, "row": row}], "next": None})),
-                             ("history", history(None, {"after": row})), ("history", history(None, {"after": row, "after_form": {"changed": ["phone"]}})),
-                             ("events", stream(change("4-1", 1, table="shop.notes", key=key, after=row)))]:
+        for call, answer in [
+            ("get", reply({"key": key, "row": row})),
+            ("rows", reply({"rows": [{"key": key, "row": row}], "next": None})),
+            ("history", history(None, {"after": row})),
+            ("history", history(None, {"after": row, "after_form": {"changed": ["phone"]}})),
+            ("events", stream(change("4-1", 1, table="shop.notes", key=key, after=row))),
+        ]:
             with self.subTest(call):
                 self.connect(self.gateway(raw(b"")), self.gateway(answer))
                 failure = self.ask(call, table="shop.notes", key=key, after="0-0", count=1)
@@ -324,8 +432,15 @@ class Faults(WithProbe):
     def test_a_client_returns_to_the_gateway_that_can_decrypt(self):
         def note(phone):
             return reply({"key": ["", "secret"], "row": {"phone": phone}})
-        self.connect(self.gateway(raw(b""), note("138"), note({"encrypted": "no_key"})), self.gateway(note({"encrypted": "no_scope"}), note({"encrypted": "no_key"})))
-        self.assertEqual([self.ask("get", table="shop.notes", key=["", "secret"]).get("phone") for _ in range(3)], ["Encrypted(no_scope)", "138", "Encrypted(no_key)"])
+
+        self.connect(
+            self.gateway(raw(b""), note("138"), note({"encrypted": "no_key"})),
+            self.gateway(note({"encrypted": "no_scope"}), note({"encrypted": "no_key"})),
+        )
+        self.assertEqual(
+            [self.ask("get", table="shop.notes", key=["", "secret"]).get("phone") for _ in range(3)],
+            ["Encrypted(no_scope)", "138", "Encrypted(no_key)"],
+        )
 
     def test_a_read_at_another_gateway_waits_for_the_own_write(self):
         self.connect(self.gateway(reply(RECEIPT), raw(b"")), other := self.gateway(problem(404, "not_found")))
@@ -334,26 +449,47 @@ class Faults(WithProbe):
         self.assertEqual(other.parameter("min_height"), ["7"])
 
     def test_a_client_leaves_a_node_that_no_longer_admits_it(self):
-        self.connect(self.gateway(raw(b""), raw(b""), reply(RECEIPT)), self.gateway(reply(RECEIPT), problem(403, "forbidden")), retry_for_ms=20000)
+        self.connect(
+            self.gateway(raw(b""), raw(b""), reply(RECEIPT)), self.gateway(reply(RECEIPT), problem(403, "forbidden")), retry_for_ms=20000
+        )
         self.assertEqual(self.ask("receipt", id=ID), "done")
         self.assertFails(self.ask("receipt", id=ID), "Request", "forbidden")
         self.assertEqual(self.ask("receipt", id=ID), "done")
 
     def test_a_wrong_row_is_not_returned(self):
-        for answer in [reply({"key": ["2"], "row": {"id": "2"}}), reply(b"Not Found", 404), reply({"key": ["1"], "row": None}),
-                       *(reply({"key": ["1"], "row": {field: value}}) for field, value in
-                         [("price", 0.1), ("price", "1e999999999"), ("price", "9" * 100000), ("count", "007"), ("count", 7), ("name", []), ("other", "")])]:
+        for answer in [
+            reply({"key": ["2"], "row": {"id": "2"}}),
+            reply(b"Not Found", 404),
+            reply({"key": ["1"], "row": None}),
+            *(
+                reply({"key": ["1"], "row": {field: value}})
+                for field, value in [
+                    ("price", 0.1),
+                    ("price", "1e999999999"),
+                    ("price", "9" * 100000),
+                    ("count", "007"),
+                    ("count", 7),
+                    ("name", []),
+                    ("other", ""),
+                ]
+            ),
+        ]:
             self.connect(self.gateway(answer))
             self.assertFails(self.ask("get", table="shop.samples", key=[1]), "Unavailable", "bad_response")
 
     def test_wrong_types_are_an_invalid_response(self):
-        for text in "", "optional(" * 20000, "decimal{scale=999999999}", 'record{a=one_of{' + '"' * 20000, 7:
+        for text in "", "optional(" * 20000, "decimal{scale=999999999}", "record{a=one_of{" + '"' * 20000, 7:
             self.connect(node := self.gateway(reply(RECEIPT)))
             node.published["tables"] = [{"table": "shop.samples", "key": ["id"], "fields": {"id": text}}]
             self.assertFails(self.ask("submit", operation=STORE), "Unavailable", "bad_response")
 
     def test_a_new_version_of_the_contract_is_noticed(self):
-        node = self.gateway(reply(RECEIPT), problem(422, "unsigned_operation"), reply(RECEIPT), reply({"rows": [{"key": ["1"], "row": {"new": "5"}}], "next": None}))
+        node = self.gateway(
+            reply(RECEIPT),
+            problem(422, "unsigned_operation"),
+            reply(RECEIPT),
+            reply({"rows": [{"key": ["1"], "row": {"new": "5"}}], "next": None}),
+        )
         self.connect(node, signs=True)
         self.ask("submit", operation=STORE)
         fields = {"id": "decimal{scale=1}"}
@@ -370,33 +506,73 @@ class Faults(WithProbe):
         self.assertEqual((other.parameter("at"), other.parameter("after")), (["5"] * 4, [None, "b", "c", "d"]))
 
     def test_a_list_stays_at_its_gateway_when_another_request_moves(self):
-        self.connect(self.gateway(page([1], "a", height=5), problem(429, "overloaded"), page([2], None, height=5)), other := self.gateway(reply(RECEIPT)))
+        self.connect(
+            self.gateway(page([1], "a", height=5), problem(429, "overloaded"), page([2], None, height=5)),
+            other := self.gateway(reply(RECEIPT)),
+        )
         self.assertEqual(self.ask("rows", table="shop.samples", meanwhile={"id": ID}), [{"id": 1}, {"id": 2}])
         self.assertEqual(other.parameter("at"), [None, None])
 
     def test_a_list_that_cannot_continue_fails(self):
-        for name, first, second in [("by an index", page([1, 2], "a"), page([1, 2, 3], None)), ("erased", page([1, 2], "a", height=5), page([1, 3], None, height=5)),
-                                    ("another height", page([1, 2], "a", height=5), page([1, 2, 3], None, height=6)),
-                                    ("in a circle", page([1, 2], "a", height=5), page([1, 2], "a", height=5)), ("no end", reply({"rows": []}), reply({"rows": []}))]:
+        for name, first, second in [
+            ("by an index", page([1, 2], "a"), page([1, 2, 3], None)),
+            ("erased", page([1, 2], "a", height=5), page([1, 3], None, height=5)),
+            ("another height", page([1, 2], "a", height=5), page([1, 2, 3], None, height=6)),
+            ("in a circle", page([1, 2], "a", height=5), page([1, 2], "a", height=5)),
+            ("no end", reply({"rows": []}), reply({"rows": []})),
+        ]:
             with self.subTest(name):
                 self.connect(self.gateway(first, raw(b"")), self.gateway(second))
                 self.assertFails(self.ask("rows", table="shop.samples"), "Unavailable")
 
     def test_a_history_has_typed_changes_of_all_pages(self):
         migration = {"contract": "shop", "version": 2, "proposal": ID}
-        migrated = {"migration": migration, "before": {"id": "1", "count": "007"}, "before_form": {"changed": ["count"]}, "after": {"id": "1", "count": "7"}}
-        self.connect(node := self.gateway(history("a", migrated, {"old_key": ["2"]}), history("b"),
-                                          history(None, {"key": ["2"], "new_key": ["1"], "action": "delete", "after": None, "erased": True})))
-        plain = {"key": [1], "height": 5, "time": "2026-11-05T08:30:00.123Z", "operation_id": ID, "author": "li-na@hq", "action": "store",
-                 "before": None, "after": {"id": 1}, "erased": False, "migration": None, "old_key": None, "new_key": None, "anonymises": False}
-        self.assertEqual(self.ask("history", table="shop.samples", key=[1]), [
-            {**plain, "migration": migration, "before": {"id": 1, "count": "007"}, "after": {"id": 1, "count": 7}}, {**plain, "old_key": [2]},
-            {**plain, "key": [2], "new_key": [1], "action": "delete", "after": None, "erased": True}])
+        migrated = {
+            "migration": migration,
+            "before": {"id": "1", "count": "007"},
+            "before_form": {"changed": ["count"]},
+            "after": {"id": "1", "count": "7"},
+        }
+        self.connect(
+            node := self.gateway(
+                history("a", migrated, {"old_key": ["2"]}),
+                history("b"),
+                history(None, {"key": ["2"], "new_key": ["1"], "action": "delete", "after": None, "erased": True}),
+            )
+        )
+        plain = {
+            "key": [1],
+            "height": 5,
+            "time": "2026-11-05T08:30:00.123Z",
+            "operation_id": ID,
+            "author": "li-na@hq",
+            "action": "store",
+            "before": None,
+            "after": {"id": 1},
+            "erased": False,
+            "migration": None,
+            "old_key": None,
+            "new_key": None,
+            "anonymises": False,
+        }
+        self.assertEqual(
+            self.ask("history", table="shop.samples", key=[1]),
+            [
+                {**plain, "migration": migration, "before": {"id": 1, "count": "007"}, "after": {"id": 1, "count": 7}},
+                {**plain, "old_key": [2]},
+                {**plain, "key": [2], "new_key": [1], "action": "delete", "after": None, "erased": True},
+            ],
+        )
         self.assertEqual(node.parameter("before"), [None, "a", "b"])
 
     def test_a_history_that_cannot_continue_fails(self):
-        for name, second, error in [("broken", raw(b""), "Unavailable"), ("in a circle", history("a", {}), "Unavailable"), ("no end", reply({"changes": []}), "Unavailable"),
-                                    ("a short key", history(None, {"key": []}), "Unavailable"), ("gone", problem(404, "not_found"), "Request")]:
+        for name, second, error in [
+            ("broken", raw(b""), "Unavailable"),
+            ("in a circle", history("a", {}), "Unavailable"),
+            ("no end", reply({"changes": []}), "Unavailable"),
+            ("a short key", history(None, {"key": []}), "Unavailable"),
+            ("gone", problem(404, "not_found"), "Request"),
+        ]:
             with self.subTest(name):
                 self.connect(self.gateway(history("a", {}), second), self.gateway(history(None, {})))
                 self.assertFails(self.ask("history", table="shop.samples", key=[1]), error)
@@ -404,11 +580,15 @@ class Faults(WithProbe):
     def test_an_erasure_of_fields_names_some_that_exist(self):
         self.connect(node := self.gateway(reply(RECEIPT)))
         for fields, code in ([], "malformed_arguments"), (["name", "nmae"], "unknown_field"):
-            self.assertFails(self.ask("submit", operation=step("erase", table="samples", key=[1], reason="asked", fields=fields)), "InvalidValue", code)
+            self.assertFails(
+                self.ask("submit", operation=step("erase", table="samples", key=[1], reason="asked", fields=fields)), "InvalidValue", code
+            )
         self.assertEqual(node.requests, [])
 
     def test_an_anonymised_row_is_not_taken_for_an_erased_one(self):
-        self.connect(self.gateway(stream(change("4-1", 1, key=None, after=None, earlier_key=["1"], anonymised=["name"]).replace("change", "erase"))))
+        self.connect(
+            self.gateway(stream(change("4-1", 1, key=None, after=None, earlier_key=["1"], anonymised=["name"]).replace("change", "erase")))
+        )
         event = self.ask("events", table="shop.samples", after="0-0", count=1)["events"][0]
         self.assertEqual((event["key"], event["earlier_key"], event["anonymised"]), (None, [1], ["name"]))
 
@@ -425,7 +605,10 @@ class Faults(WithProbe):
         self.assertEqual(self.ask("events", table="shop.samples", after="0-0", count=1)["events"][0]["after"], {"id": 1, "count": "007"})
 
     def test_an_erasure_in_a_table_without_types_does_not_stop_a_stream(self):
-        erasures = (change(f"4-{i}", i, table=table, after=None).replace("change", "erase") for i, table in [(1, "shop.hidden"), (2, "shop.samples")])
+        erasures = (
+            change(f"4-{i}", i, table=table, after=None).replace("change", "erase")
+            for i, table in [(1, "shop.hidden"), (2, "shop.samples")]
+        )
         self.connect(self.gateway(stream("".join(erasures))))
         self.assertEqual([event["key"] for event in self.ask("events", table="shop.samples", after="0-0", count=2)["events"]], [None, [2]])
 
@@ -441,7 +624,12 @@ class Faults(WithProbe):
         certificate, tls = self.certificate()
         self.connect(node := self.gateway(reply(RECEIPT), tls=tls), ca_file=certificate)
         self.assertEqual(self.ask("submit", operation=STORE)["result"], "done")
-        self.connect(quiet := self.gateway(raw(OK + b"\r\nid: 4-0\n\n", b" ", 3600), tls=tls), ca_file=certificate, timeout_ms=400, retry_for_ms=20000)
+        self.connect(
+            quiet := self.gateway(raw(OK + b"\r\nid: 4-0\n\n", b" ", 3600), tls=tls),
+            ca_file=certificate,
+            timeout_ms=400,
+            retry_for_ms=20000,
+        )
         self.assertIsNone(self.ask("events", table="shop.samples", close_after_ms=1500)["end"])
         self.assertNotIn("4-0", quiet.parameter("after"), "a stream may be silent for longer than the timeout")
         for host, options in ("127.0.0.1", {}), ("localhost", {"ca_file": certificate}):
@@ -494,10 +682,14 @@ class RealNodes(WithProbe):
 
     def test_floats_are_signed_as_the_node_spells_them(self):
         draw = random.Random(1)
-        singles = [2.0**each for each in range(-149, 128)] + [struct.unpack("f", struct.pack("f", draw.random() * 10**draw.randint(-6, 16)))[0] for _ in range(123)]
-        doubles = [2.0**each for each in range(-1074, 1024, 11)] + [draw.random() * 10**draw.randint(-6, 16) for _ in range(209)]
+        singles = [2.0**each for each in range(-149, 128)] + [
+            struct.unpack("f", struct.pack("f", draw.random() * 10 ** draw.randint(-6, 16)))[0] for _ in range(123)
+        ]
+        doubles = [2.0**each for each in range(-1074, 1024, 11)] + [draw.random() * 10 ** draw.randint(-6, 16) for _ in range(209)]
         rows = [[1000, format(single, ".120g"), repr(double)] for single, double in zip(singles, doubles)]
-        self.assertEqual((answer := self.submit("store", table="samples", fields=["id", "single", "double"], rows=rows)).get("result"), "done", answer)
+        self.assertEqual(
+            (answer := self.submit("store", table="samples", fields=["id", "single", "double"], rows=rows)).get("result"), "done", answer
+        )
 
     def test_a_digest_stands_for_an_old_value(self):
         self.submit("store", table="samples", row={"id": 12, "name": "old"})
@@ -520,17 +712,24 @@ class RealNodes(WithProbe):
             row = {"folder": key[0], "title": key[1], "limit": 5}
             self.assertEqual(self.ask("get", table="shop.notes", key=key), row)
             self.assertEqual(self.ask("rows", table="shop.notes", where={"folder": key[0], "title": key[1]}), [row])
-        self.assertEqual([row["title"] for row in self.ask("rows", table="shop.notes", where={"folder": "a,b", "title.gte": ""}, descending=True)], ["history", "c/d", ""])
+        self.assertEqual(
+            [row["title"] for row in self.ask("rows", table="shop.notes", where={"folder": "a,b", "title.gte": ""}, descending=True)],
+            ["history", "c/d", ""],
+        )
 
     def test_a_history_follows_a_row_through_a_new_key_and_an_erasure(self):
         def changes(key, *names, **options):
             return [[entry[name] for name in names] for entry in self.ask("history", table="shop.samples", key=[key], **options)]
+
         old = time.time_ns()  # both languages use the same mesh
         new = old + 1
         self.assertEqual(changes(old), [])
         self.submit("store", table="samples", row={"id": old, "name": "李娜", "count": 3})
         self.submit("rekey", table="samples", key=[old], row={"id": new})
-        self.assertEqual(changes(new, "action", "key", "old_key", "new_key"), [["store", [new], [old], None], ["delete", [old], None, [new]], ["store", [old], None, None]])
+        self.assertEqual(
+            changes(new, "action", "key", "old_key", "new_key"),
+            [["store", [new], [old], None], ["delete", [old], None, [new]], ["store", [old], None, None]],
+        )
         self.assertEqual(changes(new, "author", "after", follow=False), [["li-na@hq", {"id": new, "name": "李娜", "count": 3}]])
 
         answer = self.submit("erase", table="samples", key=[new], reason="asked", fields=["name", "day"])
@@ -545,6 +744,7 @@ class RealNodes(WithProbe):
     def test_deliveries_come_from_the_own_node_until_they_are_acknowledged(self):
         def take(but=None, wait_ms=0):
             return self.ask("take", table="shop.samples", wait_ms=wait_ms, but=but)
+
         self.assertFails(take(), "InvalidValue", "bad_config")
         self.use(sys.argv[3])
         take()
@@ -568,9 +768,15 @@ class RealNodes(WithProbe):
 
 
 if __name__ == "__main__":
-    commands = {"Python": [sys.executable, HERE / "probe.py"], "Java": ["java", "-XX:TieredStopAtLevel=1", "-Xmx512m", "-cp", sys.argv[1], "tallymesh.Probe"]}
+    commands = {
+        "Python": [sys.executable, HERE / "probe.py"],
+        "Java": ["java", "-XX:TieredStopAtLevel=1", "-Xmx512m", "-cp", sys.argv[1], "tallymesh.Probe"],
+    }
     if sys.argv[1] == "--python":
         del commands["Java"]
     suites = (RealNodes,) if len(sys.argv) > 2 else (Vectors, Faults)
-    cases = [unittest.defaultTestLoader.loadTestsFromTestCase(type(name, (*suites, unittest.TestCase), {"command": command})) for name, command in commands.items()]
+    cases = [
+        unittest.defaultTestLoader.loadTestsFromTestCase(type(name, (*suites, unittest.TestCase), {"command": command}))
+        for name, command in commands.items()
+    ]
     sys.exit(not unittest.TextTestRunner().run(unittest.TestSuite(cases)).wasSuccessful())

@@ -8,10 +8,19 @@ from tallymesh._values import native, text_of
 
 CHINA = datetime.timezone(datetime.timedelta(hours=8))
 NATIVE = {
-    "float": 0.5, "long float": 0.123456789, "decimal": decimal.Decimal("1.25E+3"), "huge decimal": decimal.Decimal("1E+999999999"),
-    "huge integer": 2**64, "true": True, "half a pair": "\ud800", "bytes": b"\0\xff", "uuid": uuid.UUID(int=10),
-    "date": datetime.date(1, 2, 3), "local time": datetime.datetime(2026, 11, 5, 16, 30),
-    "time in China": datetime.datetime(2026, 11, 5, 7, 30, tzinfo=CHINA), "nanoseconds": "2026-11-05T08:30:00.000000001Z",
+    "float": 0.5,
+    "long float": 0.123456789,
+    "decimal": decimal.Decimal("1.25E+3"),
+    "huge decimal": decimal.Decimal("1E+999999999"),
+    "huge integer": 2**64,
+    "true": True,
+    "half a pair": "\ud800",
+    "bytes": b"\0\xff",
+    "uuid": uuid.UUID(int=10),
+    "date": datetime.date(1, 2, 3),
+    "local time": datetime.datetime(2026, 11, 5, 16, 30),
+    "time in China": datetime.datetime(2026, 11, 5, 7, 30, tzinfo=CHINA),
+    "nanoseconds": "2026-11-05T08:30:00.000000001Z",
 }
 decimal.setcontext(decimal.Context(prec=3))  # that of the application must not matter
 
@@ -33,8 +42,11 @@ def operation(given):
 def sign(call):
     request = Request(operation(call["operation"]), Schema(call["tables"], call["contracts"]))
     request.sign(load_key(call["key_file"]), call["session"], call["valid_until"])
-    return {"encoding": request.encoding.hex(), "digest": request.digest(call["session"], call["valid_until"]).hex(),
-            "body": json.loads(request.to_json())}
+    return {
+        "encoding": request.encoding.hex(),
+        "digest": request.digest(call["session"], call["valid_until"]).hex(),
+        "body": json.loads(request.to_json()),
+    }
 
 
 def value(call):
@@ -42,8 +54,11 @@ def value(call):
     request = Request(Operation.store("shop.samples", {field: NATIVE[call["native"]] if "native" in call else call["given"]}), schema)
     sent = request.body["arguments"]["row"][field]
     read = native(schema.table("shop.samples").fields[field], sent if isinstance(sent, bool) else text_of(sent), field)
-    return {"text": text_of(sent), "encoding": request.encoding.hex(),
-            "read_and_written": Request(Operation.store("shop.samples", {field: read}), schema).encoding.hex()}
+    return {
+        "text": text_of(sent),
+        "encoding": request.encoding.hex(),
+        "read_and_written": Request(Operation.store("shop.samples", {field: read}), schema).encoding.hex(),
+    }
 
 
 class Probe:
@@ -52,8 +67,13 @@ class Probe:
     def connect(self, call):
         if self.client:
             self.client.close()
-        self.client = Client(*(Gateway(*each) for each in call["gateways"]), key_file=call.get("key_file"), ca_file=call.get("ca_file"),
-                             timeout=call["timeout_ms"] / 1000, retry_for=call["retry_for_ms"] / 1000)
+        self.client = Client(
+            *(Gateway(*each) for each in call["gateways"]),
+            key_file=call.get("key_file"),
+            ca_file=call.get("ca_file"),
+            timeout=call["timeout_ms"] / 1000,
+            retry_for=call["retry_for_ms"] / 1000,
+        )
 
     def submit(self, call):
         self.last = operation(call["operation"]) if "operation" in call else self.last
@@ -80,9 +100,14 @@ class Probe:
         return listed
 
     def history(self, call):
-        return [{**vars(change), "time": change.time.isoformat(timespec="milliseconds").replace("+00:00", "Z"),
-                 "migration": change.migration and vars(change.migration)}
-                for change in self.client.history(call["table"], call["key"], follow=call.get("follow", True), page_changes=2)]
+        return [
+            {
+                **vars(change),
+                "time": change.time.isoformat(timespec="milliseconds").replace("+00:00", "Z"),
+                "migration": change.migration and vars(change.migration),
+            }
+            for change in self.client.history(call["table"], call["key"], follow=call.get("follow", True), page_changes=2)
+        ]
 
     def take(self, call):
         taken = self.client.deliveries(call["table"], wait=call["wait_ms"] / 1000)
@@ -94,9 +119,20 @@ class Probe:
         with self.client.events(call["table"], after=call.get("after")) as stream:
             if "close_after_ms" in call:
                 threading.Timer(call["close_after_ms"] / 1000, stream.close).start()
-            end = answer(lambda: seen.extend({"id": each.id, "kind": each.kind, "data": each.data, "key": each.key, "after": each.after,
-                                              "earlier_key": each.earlier_key, "anonymised": each.anonymised}
-                                             for each in itertools.islice(stream, call.get("count"))))
+            end = answer(
+                lambda: seen.extend(
+                    {
+                        "id": each.id,
+                        "kind": each.kind,
+                        "data": each.data,
+                        "key": each.key,
+                        "after": each.after,
+                        "earlier_key": each.earlier_key,
+                        "anonymised": each.anonymised,
+                    }
+                    for each in itertools.islice(stream, call.get("count"))
+                )
+            )
             return {"events": seen, "last_id": stream.last_id, "end": end}
 
 
@@ -105,8 +141,12 @@ def answer(work):
         return work()
     except tallymesh.Error as raised:
         failure = pickle.loads(pickle.dumps(raised))
-        return {"error": type(failure).__name__[:-len("Error")], "code": failure.code, "message": str(failure),
-                "id": getattr(failure, "operation_id", None)}
+        return {
+            "error": type(failure).__name__[: -len("Error")],
+            "code": failure.code,
+            "message": str(failure),
+            "id": getattr(failure, "operation_id", None),
+        }
 
 
 probe = Probe()
@@ -114,4 +154,7 @@ calls = {"sign": sign, "value": value, "id": lambda call: Operation.call("shop",
 for line in sys.stdin:
     asked = json.loads(line)
     result = answer(lambda: (calls.get(asked["call"]) or getattr(probe, asked["call"]))(asked))
-    print(json.dumps(result, default=lambda each: f"Encrypted({each.reason})" if isinstance(each, tallymesh.Encrypted) else str(each)), flush=True)
+    print(
+        json.dumps(result, default=lambda each: f"Encrypted({each.reason})" if isinstance(each, tallymesh.Encrypted) else str(each)),
+        flush=True,
+    )

@@ -11,48 +11,100 @@ TEXTS = ["''", "'a'", "'A'", "'a '", "'it''s \"x\"'", "'中文'", "'a\\\\b'", "'
 UNICODE = TEXTS + ["'😀é'"]
 TIMES = ["'2026-03-29 02:30:00.000001'", "'1999-12-31 23:59:59'"]
 DATES = ["'2024-02-29'", "'1000-01-01'", "'9999-12-31'"]
-LONGS = ['0', '-9223372036854775808', '9223372036854775807', '9007199254740993']
-DOUBLES = ['0.1', '1e-300', '-1.7976931348623157e308', '0.30000000000000004', '3']
-DECIMALS = ['0.00', '12.50', '-0.01', '99999999.99']
-JSON = ["'{\"b\":  1, \"a\": [2.50, \"中\"]}'", "'null'", "'\"x\"'"]
+LONGS = ["0", "-9223372036854775808", "9223372036854775807", "9007199254740993"]
+DOUBLES = ["0.1", "1e-300", "-1.7976931348623157e308", "0.30000000000000004", "3"]
+DECIMALS = ["0.00", "12.50", "-0.01", "99999999.99"]
+JSON = ['\'{"b":  1, "a": [2.50, "中"]}\'', "'null'", "'\"x\"'"]
 BLOBS = ["x''", "x'00ff'", "x'27225c'"]
 
 # For each type: usual values, and then odd ones, which the database accepts and the chain may refuse.
-TYPES = {'postgresql': {
-    'text': (UNICODE + ["repeat('long', 3000)"], "repeat('x', 300000)"), 'char(12)': (UNICODE,),
-    'varchar(12) collate "C"': (UNICODE,), 'bigint': (LONGS,), 'boolean': (['true', 'false'],),
-    'numeric(10,2)': (DECIMALS, "'NaN'"), 'numeric': (DECIMALS, '0.00001'), 'money': (DECIMALS,),
-    'real': (['0.1', '16777215', '1e-40'], "'Infinity'"), 'double precision': (DOUBLES, "'NaN'", "'-0'"),
-    'date': (DATES, "'infinity'", "'0044-03-15 BC'"), 'timestamp': (TIMES, "'-infinity'"), 'timestamptz': (TIMES, "'infinity'"),
-    'interval': (["'1 mon -2 days 00:00:00.5'", "'-1 day -1 hour'"],), 'time': (["'24:00'", "'01:02:03.5'"],),
-    'bytea': (["''", "'\\x00ff'"],), 'json': (JSON,), 'jsonb': (JSON,), 'inet': (["'10.0.0.1/8'", "'::1'"],),
-    'uuid': (["'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11'"],), 'text[]': (["'{}'", "'{a,\"b c\",NULL}'"],),
-    'tstzrange': (["'empty'", "'[2026-01-01,2026-07-01)'"],),
-}, 'mysql': {
-    'text charset utf8mb4': (UNICODE + ["repeat('long', 3000)"],), 'char(12) charset utf8mb3': (TEXTS,),
-    'varchar(12) charset gbk': (TEXTS, '_gbk 0xFE9F'), 'varchar(12) charset utf16': (UNICODE,),
-    'varchar(12) charset latin1': (["'é'", "'E'", "'€ '"], '_latin1 0x81'), 'varchar(12) collate utf8mb4_bin': (UNICODE,),
-    'varchar(12) charset sjis': (TEXTS, '_sjis 0x815F'), 'bigint': (LONGS,), 'bigint unsigned': (['0', '18446744073709551615'],),
-    'tinyint(1)': (['0', '1'], '7'), 'int(5) zerofill': (['0', '42'],), 'decimal(10,2)': (DECIMALS,),
-    'float': (['0.1', '16777215', '1e-30'],), 'double': (DOUBLES,), 'bit(9)': (['0', '257'],), 'year': (['1901', '2026', '0'],),
-    'date': (DATES, "'0000-00-00'", "'2026-02-00'"), 'datetime(6)': (TIMES, "'0000-00-00'"), 'timestamp(6) null': (TIMES, '0'),
-    'time(6)': (["'-838:59:58.000001'", "'01:02:03'"],), 'blob': (BLOBS,), 'binary(4)': (BLOBS,), 'json': (JSON,),
-    "enum('p','q')": (["'p'", "'Q'"], "'r'"), "set('x','y')": (["''", "'y,x'"],),
-}, 'sqlite': {
-    'text': (UNICODE, "x'00ff'", "cast(x'e9' as text)", "'a' || char(0) || 'b'"), 'text collate nocase': (UNICODE,),
-    'text collate rtrim': (UNICODE,), 'varchar(12)': (UNICODE, "'more than twelve'"), 'integer': (LONGS, "'x'", '1.5'),
-    'real': (DOUBLES, '9e999', "'x'"), 'decimal(10,2)': (DECIMALS, '0.001'), 'boolean': (['0', '1'], '2', "'true'"),
-    'blob': (BLOBS, "'text'", '5'), 'datetime': (TIMES, '1700000000'), 'date': (DATES,), '': (LONGS, "'5'", '5.0'),
-}}
-OPEN_TYPES = {'numeric': 'decimal:2', 'money': 'decimal:2', '': 'int64'}
-SETTINGS = {
-    'postgresql': ["set timezone = 'Asia/Shanghai'", "set datestyle = 'German'", 'set extra_float_digits = -3',
-                   'set bytea_output = escape', 'set intervalstyle = sql_standard', "set default_transaction_isolation = 'serializable'"],
-    'mysql': ["set time_zone = '+08:00'", "set sql_mode = ''", "set sql_mode = 'ANSI,NO_BACKSLASH_ESCAPES'",
-              'set auto_increment_increment = 2', 'set session transaction isolation level read committed'],
-    'sqlite': ['pragma recursive_triggers = on', 'pragma case_sensitive_like = on', 'pragma reverse_unordered_selects = on'],
+TYPES = {
+    "postgresql": {
+        "text": (UNICODE + ["repeat('long', 3000)"], "repeat('x', 300000)"),
+        "char(12)": (UNICODE,),
+        'varchar(12) collate "C"': (UNICODE,),
+        "bigint": (LONGS,),
+        "boolean": (["true", "false"],),
+        "numeric(10,2)": (DECIMALS, "'NaN'"),
+        "numeric": (DECIMALS, "0.00001"),
+        "money": (DECIMALS,),
+        "real": (["0.1", "16777215", "1e-40"], "'Infinity'"),
+        "double precision": (DOUBLES, "'NaN'", "'-0'"),
+        "date": (DATES, "'infinity'", "'0044-03-15 BC'"),
+        "timestamp": (TIMES, "'-infinity'"),
+        "timestamptz": (TIMES, "'infinity'"),
+        "interval": (["'1 mon -2 days 00:00:00.5'", "'-1 day -1 hour'"],),
+        "time": (["'24:00'", "'01:02:03.5'"],),
+        "bytea": (["''", "'\\x00ff'"],),
+        "json": (JSON,),
+        "jsonb": (JSON,),
+        "inet": (["'10.0.0.1/8'", "'::1'"],),
+        "uuid": (["'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11'"],),
+        "text[]": (["'{}'", "'{a,\"b c\",NULL}'"],),
+        "tstzrange": (["'empty'", "'[2026-01-01,2026-07-01)'"],),
+    },
+    "mysql": {
+        "text charset utf8mb4": (UNICODE + ["repeat('long', 3000)"],),
+        "char(12) charset utf8mb3": (TEXTS,),
+        "varchar(12) charset gbk": (TEXTS, "_gbk 0xFE9F"),
+        "varchar(12) charset utf16": (UNICODE,),
+        "varchar(12) charset latin1": (["'é'", "'E'", "'€ '"], "_latin1 0x81"),
+        "varchar(12) collate utf8mb4_bin": (UNICODE,),
+        "varchar(12) charset sjis": (TEXTS, "_sjis 0x815F"),
+        "bigint": (LONGS,),
+        "bigint unsigned": (["0", "18446744073709551615"],),
+        "tinyint(1)": (["0", "1"], "7"),
+        "int(5) zerofill": (["0", "42"],),
+        "decimal(10,2)": (DECIMALS,),
+        "float": (["0.1", "16777215", "1e-30"],),
+        "double": (DOUBLES,),
+        "bit(9)": (["0", "257"],),
+        "year": (["1901", "2026", "0"],),
+        "date": (DATES, "'0000-00-00'", "'2026-02-00'"),
+        "datetime(6)": (TIMES, "'0000-00-00'"),
+        "timestamp(6) null": (TIMES, "0"),
+        "time(6)": (["'-838:59:58.000001'", "'01:02:03'"],),
+        "blob": (BLOBS,),
+        "binary(4)": (BLOBS,),
+        "json": (JSON,),
+        "enum('p','q')": (["'p'", "'Q'"], "'r'"),
+        "set('x','y')": (["''", "'y,x'"],),
+    },
+    "sqlite": {
+        "text": (UNICODE, "x'00ff'", "cast(x'e9' as text)", "'a' || char(0) || 'b'"),
+        "text collate nocase": (UNICODE,),
+        "text collate rtrim": (UNICODE,),
+        "varchar(12)": (UNICODE, "'more than twelve'"),
+        "integer": (LONGS, "'x'", "1.5"),
+        "real": (DOUBLES, "9e999", "'x'"),
+        "decimal(10,2)": (DECIMALS, "0.001"),
+        "boolean": (["0", "1"], "2", "'true'"),
+        "blob": (BLOBS, "'text'", "5"),
+        "datetime": (TIMES, "1700000000"),
+        "date": (DATES,),
+        "": (LONGS, "'5'", "5.0"),
+    },
 }
-SERIALS = {'postgresql': ['serial', 'bigint generated by default as identity'], 'mysql': ['int auto_increment'], 'sqlite': ['integer']}
+OPEN_TYPES = {"numeric": "decimal:2", "money": "decimal:2", "": "int64"}
+SETTINGS = {
+    "postgresql": [
+        "set timezone = 'Asia/Shanghai'",
+        "set datestyle = 'German'",
+        "set extra_float_digits = -3",
+        "set bytea_output = escape",
+        "set intervalstyle = sql_standard",
+        "set default_transaction_isolation = 'serializable'",
+    ],
+    "mysql": [
+        "set time_zone = '+08:00'",
+        "set sql_mode = ''",
+        "set sql_mode = 'ANSI,NO_BACKSLASH_ESCAPES'",
+        "set auto_increment_increment = 2",
+        "set session transaction isolation level read committed",
+    ],
+    "sqlite": ["pragma recursive_triggers = on", "pragma case_sensitive_like = on", "pragma reverse_unordered_selects = on"],
+}
+SERIALS = {"postgresql": ["serial", "bigint generated by default as identity"], "mysql": ["int auto_increment"], "sqlite": ["integer"]}
 NUMBER_KEYS = [str(number) for number in range(1, 9)]
 TEXT_KEYS = ["'a'", "'A'", "'b'", "'c/d'", "'e f'", "'中'", "'1'", "'01'"]
 
@@ -65,7 +117,7 @@ class Table:
     """`types` and `values` have the columns that a statement can set. `id` is the key, or its first part."""
 
     def __init__(self, name):
-        self.name, self.key, self.types, self.values, self.is_serial, self.is_shared = name, ['id'], {}, {}, False, True
+        self.name, self.key, self.types, self.values, self.is_serial, self.is_shared = name, ["id"], {}, {}, False, True
 
     def add(self, column, sql_type, values):
         self.types[column], self.values[column] = sql_type, values
@@ -73,17 +125,17 @@ class Table:
 
 class Application:
     def __init__(self, product, seed):
-        self.product, self.dialect = product, product.replace('mariadb', 'mysql')
+        self.product, self.dialect = product, product.replace("mariadb", "mysql")
         self.random = random.Random(seed)
         self.pick = self.random.choice
         self.has_odd_values = has_odd_values(seed)
         self.tables, self.schema, self.triggers, self.partner_triggers = [], [], [], []
         self.adopt_options, self.draft_options = [], []
-        parent = self.create_table(f's{seed}_a', None)
+        parent = self.create_table(f"s{seed}_a", None)
         if self.chance(0.6):
-            self.create_table(f's{seed}_b', parent if parent.key == ['id'] else None)
+            self.create_table(f"s{seed}_b", parent if parent.key == ["id"] else None)
         self.written = list(self.tables)
-        self.create_triggers(f's{seed}')
+        self.create_triggers(f"s{seed}")
 
     def chance(self, probability):
         return self.random.random() < probability
@@ -93,209 +145,282 @@ class Application:
 
     def add_column(self, table, column):
         sql_type = self.pick(list(TYPES[self.dialect]))
-        while sql_type in OPEN_TYPES and column == 'added':
+        while sql_type in OPEN_TYPES and column == "added":
             sql_type = self.pick(list(TYPES[self.dialect]))
         usual, *odd = TYPES[self.dialect][sql_type]
-        table.add(column, sql_type, usual + ['null'] + (odd if self.has_odd_values else []))
+        table.add(column, sql_type, usual + ["null"] + (odd if self.has_odd_values else []))
         if sql_type in OPEN_TYPES:
-            as_text = self.dialect == 'postgresql' and self.chance(0.5)
-            self.adopt_options.append(f'--as-text={table.name}.{column}' if as_text
-                                      else f'--type={table.name}.{column}={OPEN_TYPES[sql_type]}')
+            as_text = self.dialect == "postgresql" and self.chance(0.5)
+            self.adopt_options.append(
+                f"--as-text={table.name}.{column}" if as_text else f"--type={table.name}.{column}={OPEN_TYPES[sql_type]}"
+            )
 
     def create_table(self, name, parent):
         table = Table(name)
-        key_kind = self.pick(['serial', 'serial', 'serial', 'number', 'text', 'text', 'pair'])
-        table.is_serial = key_kind == 'serial'
-        if key_kind == 'text':
-            table.add('id', 'varchar(8)' + self.pick(self.choose(
-                postgresql=['', ' collate "C"'], mysql=[' charset gbk', ' collate utf8mb4_bin', ' charset utf8mb4'],
-                sqlite=['', ' collate nocase'])), TEXT_KEYS)
+        key_kind = self.pick(["serial", "serial", "serial", "number", "text", "text", "pair"])
+        table.is_serial = key_kind == "serial"
+        if key_kind == "text":
+            table.add(
+                "id",
+                "varchar(8)"
+                + self.pick(
+                    self.choose(
+                        postgresql=["", ' collate "C"'],
+                        mysql=[" charset gbk", " collate utf8mb4_bin", " charset utf8mb4"],
+                        sqlite=["", " collate nocase"],
+                    )
+                ),
+                TEXT_KEYS,
+            )
         else:
-            table.add('id', self.pick(SERIALS[self.dialect]) if table.is_serial else 'int', NUMBER_KEYS)
-        if key_kind == 'pair':
-            table.key.append('part')
-            table.add('part', 'int', ['1', '2'])
-        table.add('n', 'int default 7', ['0', '1', '-5', '40', 'null'])
-        table.add('code', 'varchar(8)', [f"'u{number}'" for number in range(12)] + ['null'])
+            table.add("id", self.pick(SERIALS[self.dialect]) if table.is_serial else "int", NUMBER_KEYS)
+        if key_kind == "pair":
+            table.key.append("part")
+            table.add("part", "int", ["1", "2"])
+        table.add("n", "int default 7", ["0", "1", "-5", "40", "null"])
+        table.add("code", "varchar(8)", [f"'u{number}'" for number in range(12)] + ["null"])
         for number in range(self.random.randint(1, 4)):
-            self.add_column(table, f'c{number}')
+            self.add_column(table, f"c{number}")
         constraints = [f'primary key ({", ".join(table.key)})']
-        constraints += [each for each in ('unique (code)', 'check (n <> 41)') if self.chance(0.5)]
+        constraints += [each for each in ("unique (code)", "check (n <> 41)") if self.chance(0.5)]
         if self.chance(0.5):
-            table.add('secret', 'int', ['1', '2', '3'])
-            self.adopt_options.append(f'--except={name}.secret')
+            table.add("secret", "int", ["1", "2", "3"])
+            self.adopt_options.append(f"--except={name}.secret")
         if parent:
-            table.add('parent', parent.types['id'].split()[0].replace('serial', 'int') if parent.is_serial else parent.types['id'],
-                      parent.values['id'][:4] + ['null'])
-            actions = ['cascade', 'cascade', 'set null', 'no action']
-            constraints.append(f'foreign key (parent) references {parent.name} (id) '
-                               f'on delete {self.pick(actions)} on update {self.pick(actions)}')
+            table.add(
+                "parent",
+                parent.types["id"].split()[0].replace("serial", "int") if parent.is_serial else parent.types["id"],
+                parent.values["id"][:4] + ["null"],
+            )
+            actions = ["cascade", "cascade", "set null", "no action"]
+            constraints.append(
+                f"foreign key (parent) references {parent.name} (id) " f"on delete {self.pick(actions)} on update {self.pick(actions)}"
+            )
         columns = [f'{column} {sql_type}{" not null" * (column in table.key)}' for column, sql_type in table.types.items()]
         if self.chance(0.2):
-            columns.append('twice bigint generated always as (2 * n) stored')
-        suffix = ' without rowid' if self.dialect == 'sqlite' and not table.is_serial and self.chance(0.5) else ''
+            columns.append("twice bigint generated always as (2 * n) stored")
+        suffix = " without rowid" if self.dialect == "sqlite" and not table.is_serial and self.chance(0.5) else ""
         self.schema.append(f'create table {name} ({", ".join(columns + constraints)}){suffix}')
         self.tables.append(table)
         return table
 
     def create_triggers(self, prefix):
         """One trigger fills a log, which is shared and has no key, or is local and generates keys. Another changes its row."""
+
         def trigger(name, event, table, body):
-            head = f'create trigger {prefix}_{name} {event} on {table.name} for each row'
+            head = f"create trigger {prefix}_{name} {event} on {table.name} for each row"
             self.triggers += self.choose(
-                postgresql=[f'create function {prefix}_{name}() returns trigger language plpgsql set search_path = public '
-                            f'as $$ begin {body}; return coalesce(new, old); end $$', f'{head} execute function {prefix}_{name}()'],
-                mysql=[f'{head} {body}'], sqlite=[f'{head} begin {body}; end'])
+                postgresql=[
+                    f"create function {prefix}_{name}() returns trigger language plpgsql set search_path = public "
+                    f"as $$ begin {body}; return coalesce(new, old); end $$",
+                    f"{head} execute function {prefix}_{name}()",
+                ],
+                mysql=[f"{head} {body}"],
+                sqlite=[f"{head} begin {body}; end"],
+            )
 
         if self.chance(0.5):
-            log = Table(f'{prefix}_log')
-            log.key, log.types, log.is_shared = [], {'id': 'int'}, self.chance(0.5)
-            serial = '' if log.is_shared else f', line {SERIALS[self.dialect][0]} primary key'
-            self.schema.append(f'create table {log.name} (id int{serial})')
-            self.adopt_options += [] if log.is_shared else [f'--except={log.name}']
+            log = Table(f"{prefix}_log")
+            log.key, log.types, log.is_shared = [], {"id": "int"}, self.chance(0.5)
+            serial = "" if log.is_shared else f", line {SERIALS[self.dialect][0]} primary key"
+            self.schema.append(f"create table {log.name} (id int{serial})")
+            self.adopt_options += [] if log.is_shared else [f"--except={log.name}"]
             self.tables.append(log)
-            event, row = self.pick([('insert', 'new'), ('update', 'new'), ('delete', 'old')])
-            trigger('note', f'after {event}', self.pick(self.written), f'insert into {log.name} (id) values ({row}.n)')
+            event, row = self.pick([("insert", "new"), ("update", "new"), ("delete", "old")])
+            trigger("note", f"after {event}", self.pick(self.written), f"insert into {log.name} (id) values ({row}.n)")
             # In MySQL, a partner's trigger also fires for arriving rows, which then wait if it writes a shared log.
-            if self.chance(0.5) and not (log.is_shared and self.dialect == 'mysql'):
+            if self.chance(0.5) and not (log.is_shared and self.dialect == "mysql"):
                 self.partner_triggers = list(self.triggers)
         if self.chance(0.3):
             table = self.pick(self.written)
-            trigger('fix', f'{"after" if self.dialect == "sqlite" else "before"} {self.pick(["insert", "update"])}', table, self.choose(
-                postgresql='new.n := abs(new.n)', mysql='set new.n = abs(new.n)',
-                sqlite=f'update {table.name} set n = abs(n) where id = new.id and n < 0'))
+            trigger(
+                "fix",
+                f'{"after" if self.dialect == "sqlite" else "before"} {self.pick(["insert", "update"])}',
+                table,
+                self.choose(
+                    postgresql="new.n := abs(new.n)",
+                    mysql="set new.n = abs(new.n)",
+                    sqlite=f"update {table.name} set n = abs(n) where id = new.id and n < 0",
+                ),
+            )
 
     def value(self, table, column):
         return self.pick(table.values[column])
 
     def insert(self, table, count=1, always_changes=False):
         def value(column):
-            return str(self.random.randrange(100, 10**6)) if always_changes and column == 'n' else self.value(table, column)
+            return str(self.random.randrange(100, 10**6)) if always_changes and column == "n" else self.value(table, column)
 
-        needed = table.key + ['n'] * always_changes
-        columns = [column for column in table.values
-                   if self.chance(0.3 if column == 'id' and table.is_serial else 1 if column in needed else 0.8)] or ['n']
-        rows = ', '.join(f'({", ".join(map(value, columns))})' for _ in range(count))
+        needed = table.key + ["n"] * always_changes
+        columns = [
+            column for column in table.values if self.chance(0.3 if column == "id" and table.is_serial else 1 if column in needed else 0.8)
+        ] or ["n"]
+        rows = ", ".join(f'({", ".join(map(value, columns))})' for _ in range(count))
         return f'into {table.name} ({", ".join(columns)}) values {rows}'
 
     def statement(self):
         table = self.pick(self.written)
         column = self.pick([each for each in table.values if each not in table.key])
-        one_row = ' and '.join(f'{part} = {self.value(table, part)}' for part in table.key)
-        where = self.pick([one_row, one_row, f'id >= {self.value(table, "id")}', 'n > 0'])
-        change = f'{column} = {self.value(table, column)}'
+        one_row = " and ".join(f"{part} = {self.value(table, part)}" for part in table.key)
+        where = self.pick([one_row, one_row, f'id >= {self.value(table, "id")}', "n > 0"])
+        change = f"{column} = {self.value(table, column)}"
         new_key = f'id = {self.value(table, "id")}'
         rows = self.insert(table, self.pick([1, 1, 2]))
-        returning = ' returning id, n' if self.product != 'mysql' and self.chance(0.5) else ''
+        returning = " returning id, n" if self.product != "mysql" and self.chance(0.5) else ""
         upsert = f'insert {rows} on conflict ({", ".join(table.key)}) do update set'
-        return self.pick([
-            f'insert {rows}{returning}', f'insert {self.insert(table)}{returning}', f'delete from {table.name} where {one_row}{returning}',
-            f'update {table.name} set {change} where {where}', f'update {table.name} set n = n + 1 where {where}',
-            f'update {table.name} set {new_key} where {one_row}', f'update {table.name} set {new_key}, {change} where {one_row}',
-            self.pick([f'delete from {table.name} where {where}', f'update {table.name} set n = n where {where}',
-                       f'update {table.name} set id = {"upper(id)" if table.values["id"] is TEXT_KEYS else "id + 100"} where {where}']),
-        ] + self.choose(
-            postgresql=[f'{upsert} {column} = excluded.{column}{returning}', f'{upsert} {new_key}', f'insert {rows} on conflict do nothing',
-                        f'merge into {table.name} using (select) source on {one_row} '
-                        f'when matched and n = 0 then delete when matched then update set {change}'],
-            mysql=[f'insert {rows} on duplicate key update {self.pick([change, new_key])}', f'insert ignore {rows}',
-                   f'replace {self.insert(table, self.pick([1, 1, 2]), always_changes=True)}',
-                   f'update ignore {table.name} set {self.pick([change, new_key])} where {where}'],
-            sqlite=[f'{upsert} {self.pick([change, new_key])}{returning}', f'replace {rows}',
+        return self.pick(
+            [
+                f"insert {rows}{returning}",
+                f"insert {self.insert(table)}{returning}",
+                f"delete from {table.name} where {one_row}{returning}",
+                f"update {table.name} set {change} where {where}",
+                f"update {table.name} set n = n + 1 where {where}",
+                f"update {table.name} set {new_key} where {one_row}",
+                f"update {table.name} set {new_key}, {change} where {one_row}",
+                self.pick(
+                    [
+                        f"delete from {table.name} where {where}",
+                        f"update {table.name} set n = n where {where}",
+                        f'update {table.name} set id = {"upper(id)" if table.values["id"] is TEXT_KEYS else "id + 100"} where {where}',
+                    ]
+                ),
+            ]
+            + self.choose(
+                postgresql=[
+                    f"{upsert} {column} = excluded.{column}{returning}",
+                    f"{upsert} {new_key}",
+                    f"insert {rows} on conflict do nothing",
+                    f"merge into {table.name} using (select) source on {one_row} "
+                    f"when matched and n = 0 then delete when matched then update set {change}",
+                ],
+                mysql=[
+                    f"insert {rows} on duplicate key update {self.pick([change, new_key])}",
+                    f"insert ignore {rows}",
+                    f"replace {self.insert(table, self.pick([1, 1, 2]), always_changes=True)}",
+                    f"update ignore {table.name} set {self.pick([change, new_key])} where {where}",
+                ],
+                sqlite=[
+                    f"{upsert} {self.pick([change, new_key])}{returning}",
+                    f"replace {rows}",
                     f'insert or {self.pick(["ignore", "fail", "rollback"])} {rows}',
                     # The result depends on the order of the rows, so it must not be left to SQLite.
-                    'pragma reverse_unordered_selects = off; '
+                    "pragma reverse_unordered_selects = off; "
                     f'update or {self.pick(["replace", "ignore", "fail"])} {table.name} not indexed '
-                    f'set {self.pick([change, new_key])} where {where}']))
+                    f"set {self.pick([change, new_key])} where {where}",
+                ],
+            )
+        )
 
     def workload(self, count):
         """After each statement, the application asks for the key that was generated last."""
-        probe = self.choose(postgresql='select lastval()', mysql='select row_count(), last_insert_id(), @@warning_count',
-                            sqlite='select changes(), iif(changes() > 0, last_insert_rowid(), 0);\nreplace into probe (rowid) values (0)')
+        probe = self.choose(
+            postgresql="select lastval()",
+            mysql="select row_count(), last_insert_id(), @@warning_count",
+            sqlite="select changes(), iif(changes() > 0, last_insert_rowid(), 0);\nreplace into probe (rowid) values (0)",
+        )
 
         def steps(number):
             return [each for _ in range(number) for each in (self.statement(), probe)]
 
         sql = [each for each in SETTINGS[self.dialect] if self.chance(0.2)]
-        sql += ['create temp table if not exists probe (unused)'] * (self.dialect == 'sqlite')
+        sql += ["create temp table if not exists probe (unused)"] * (self.dialect == "sqlite")
         for _ in range(count):
             if self.chance(0.7):
                 sql += steps(1)
             else:
-                sql += ['begin', *steps(2), 'savepoint p', *steps(2), self.pick(['rollback to savepoint p', 'release savepoint p']),
-                        *steps(1), self.pick(['commit', 'commit', 'commit', 'rollback'])]
-        if self.dialect == 'postgresql':
+                sql += [
+                    "begin",
+                    *steps(2),
+                    "savepoint p",
+                    *steps(2),
+                    self.pick(["rollback to savepoint p", "release savepoint p"]),
+                    *steps(1),
+                    self.pick(["commit", "commit", "commit", "rollback"]),
+                ]
+        if self.dialect == "postgresql":
             sql += [f"select currval(pg_get_serial_sequence('{table.name}', 'id'))" for table in self.written if table.is_serial]
         return sql
 
     def migration(self):
         """It always adds a column, so that there is a next version of the contract."""
         table = self.pick(self.written)
-        alter = f'alter table {table.name}'
-        sql = [f'create index {table.name}_n on {table.name} (n)'] if self.chance(0.3) else []
+        alter = f"alter table {table.name}"
+        sql = [f"create index {table.name}_n on {table.name} (n)"] if self.chance(0.3) else []
         if self.chance(0.3):
-            table.add('added', 'int default 3', ['1', '2', 'null'])
+            table.add("added", "int default 3", ["1", "2", "null"])
         else:
-            self.add_column(table, 'added')
+            self.add_column(table, "added")
         sql.append(f'{alter} add column added {table.types["added"]}')
-        change = self.pick(['rename', 'drop secret', 'drop c0', 'widen', 'none'])
-        if change == 'rename':
-            sql.append(f'{alter} rename column c0 to renamed')
-            table.add('renamed', table.types.pop('c0'), table.values.pop('c0'))
-            self.draft_options.append(f'--rename={table.name}.c0=renamed')
-        elif change == 'drop secret' and 'secret' in table.types or change == 'drop c0' and self.dialect != 'sqlite':
+        change = self.pick(["rename", "drop secret", "drop c0", "widen", "none"])
+        if change == "rename":
+            sql.append(f"{alter} rename column c0 to renamed")
+            table.add("renamed", table.types.pop("c0"), table.values.pop("c0"))
+            self.draft_options.append(f"--rename={table.name}.c0=renamed")
+        elif change == "drop secret" and "secret" in table.types or change == "drop c0" and self.dialect != "sqlite":
             column = change.split()[1]
-            sql.append(f'{alter} drop column {column}')
+            sql.append(f"{alter} drop column {column}")
             del table.types[column], table.values[column]
-            self.draft_options += [f'--except={table.name}.c0'] * (column == 'c0')
-        elif change == 'widen' and self.dialect != 'sqlite':
-            sql.append(f'{alter} alter code type varchar(20)' if self.dialect == 'postgresql' else f'{alter} modify code varchar(20)')
-            table.values['code'].append("'longer than eight'")
+            self.draft_options += [f"--except={table.name}.c0"] * (column == "c0")
+        elif change == "widen" and self.dialect != "sqlite":
+            sql.append(f"{alter} alter code type varchar(20)" if self.dialect == "postgresql" else f"{alter} modify code varchar(20)")
+            table.values["code"].append("'longer than eight'")
         return sql
 
     def dump(self):
         """Each line has the table, the key, the shared values, and the local ones. Values keep all their bits."""
+
         def exact(column, sql_type):
-            is_bytes = any(part in sql_type for part in ('char', 'text', 'blob', 'binary', 'json', 'bit'))
+            is_bytes = any(part in sql_type for part in ("char", "text", "blob", "binary", "json", "bit"))
             return self.choose(
                 postgresql=f"coalesce(to_json({column}::text)::text, 'NULL')",
                 mysql=f'quote({f"hex({column})" if is_bytes else f"{column} * 1e0" if sql_type == "float" else column})',
-                sqlite=f"iif(typeof({column}) = 'text', 'text ' || hex({column}), quote({column}))")
+                sqlite=f"iif(typeof({column}) = 'text', 'text ' || hex({column}), quote({column}))",
+            )
 
         def joined(parts):
-            return f"concat_ws(',', {', '.join(parts)})" if self.dialect == 'mysql' else " || ',' || ".join(parts)
+            return f"concat_ws(',', {', '.join(parts)})" if self.dialect == "mysql" else " || ',' || ".join(parts)
 
         sql = []
         for table in self.tables:
-            shared = [exact(column, sql_type) for column, sql_type in table.types.items() if column != 'secret']
+            shared = [exact(column, sql_type) for column, sql_type in table.types.items() if column != "secret"]
             key = joined(table.key) if table.key else "coalesce(id, 0)"
             # PostgreSQL visits rows in the order of its plan and its pages, which any reader can change by pruning them.
-            line = f'(select max(line) from {table.name})' if self.dialect == 'postgresql' else 'line'
-            local = 'secret' if 'secret' in table.types else 'null' if table.is_shared else line
-            sql.append(f"select '{table.name if table.is_shared else 'local'}', {key}, {joined(shared)}, {local} "
-                       f'from {table.name} order by 2, 3, 4')
+            line = f"(select max(line) from {table.name})" if self.dialect == "postgresql" else "line"
+            local = "secret" if "secret" in table.types else "null" if table.is_shared else line
+            sql.append(
+                f"select '{table.name if table.is_shared else 'local'}', {key}, {joined(shared)}, {local} "
+                f"from {table.name} order by 2, 3, 4"
+            )
         return sql
 
     def parts(self):
         """In the order of their use."""
-        parts = {'schema': self.schema + self.triggers, 'partner_schema': self.schema + self.partner_triggers,
-                 'rows': [f'insert {self.insert(table)}' for table in self.written for _ in range(6)],
-                 'work1': self.workload(10), 'dump1': self.dump(), 'migration': self.migration()}
+        parts = {
+            "schema": self.schema + self.triggers,
+            "partner_schema": self.schema + self.partner_triggers,
+            "rows": [f"insert {self.insert(table)}" for table in self.written for _ in range(6)],
+            "work1": self.workload(10),
+            "dump1": self.dump(),
+            "migration": self.migration(),
+        }
         # work2 runs with the triggers of the old schema. Only those of PostgreSQL can read a row after a column is lost.
-        is_refused = self.draft_options and self.dialect != 'postgresql'
-        return parts | {'work2': self.workload(0 if is_refused and not self.has_odd_values else 3),
-                        'work3': self.workload(5), 'dump2': self.dump()}
+        is_refused = self.draft_options and self.dialect != "postgresql"
+        return parts | {
+            "work2": self.workload(0 if is_refused and not self.has_odd_values else 3),
+            "work3": self.workload(5),
+            "dump2": self.dump(),
+        }
 
 
 def write(path, lines):
-    with open(path, 'w', encoding='utf-8') as file:
-        file.writelines(f'{line}\n' for line in lines)
+    with open(path, "w", encoding="utf-8") as file:
+        file.writelines(f"{line}\n" for line in lines)
 
 
-if __name__ == '__main__':
+if __name__ == "__main__":
     for seed in map(int, sys.argv[2:]):
         application = Application(sys.argv[1], seed)
         for part, statements in application.parts().items():
-            write(f'{seed}.{part}', (f'{statement};' for statement in statements))
-        write(f'{seed}.adopt_options', application.adopt_options)
-        write(f'{seed}.draft_options', application.draft_options)
+            write(f"{seed}.{part}", (f"{statement};" for statement in statements))
+        write(f"{seed}.adopt_options", application.adopt_options)
+        write(f"{seed}.draft_options", application.draft_options)

@@ -15,7 +15,7 @@ def quoted(*texts):
 
 
 def integers(bits, is_signed=True):
-    return [str(n) for n in ((-2 ** (bits - 1), 2 ** (bits - 1) - 1) if is_signed else (0, 2 ** bits - 1))] + ["1", "100"]
+    return [str(n) for n in ((-(2 ** (bits - 1)), 2 ** (bits - 1) - 1) if is_signed else (0, 2**bits - 1))] + ["1", "100"]
 
 
 def decimals(precision, scale):
@@ -29,7 +29,9 @@ def texts(length):
 
 def times(digits, first="0001-01-01", last="9999-12-31"):
     fraction = lambda text: "." + text[:digits] if digits else ""
-    return quoted(f"{first} 00:00:00", f"{last} 23:59:59" + fraction("999999"), "2026-03-29 02:30:00", "2026-01-02 03:04:05" + fraction("120000"))
+    return quoted(
+        f"{first} 00:00:00", f"{last} 23:59:59" + fraction("999999"), "2026-03-29 02:30:00", "2026-01-02 03:04:05" + fraction("120000")
+    )
 
 
 DATES = quoted("0001-01-01", "9999-12-31", "2024-02-29")
@@ -43,26 +45,72 @@ BYTES = ["", "00", "00ff20", "ff" * 8]
 # By database and type: values as SQL.
 TYPES = {
     "postgresql": {
-        "smallint": integers(16), "integer": integers(32), "bigint": integers(64), "numeric(9,2)": decimals(9, 2),
-        "numeric(18,0)": decimals(18, 0), "numeric(38,10)": decimals(38, 10), "numeric": ["9" * 30 + ".9999", "-0.0001", "10.0000"],
-        "real": SINGLES + NO_NUMBERS, "double precision": DOUBLES + NO_NUMBERS, "boolean": ["true", "false"],
-        "varchar(8)": texts(8), "char(8)": texts(8), "varchar(64)": texts(64), "text": texts(300), "mood": quoted("new", "1"),
-        "bytea": [f"'\\x{digits}'" for digits in BYTES], "date": DATES, "timestamp(0)": times(0), "timestamp": times(6),
-        "timestamptz(3)": times(3), "timestamptz": times(6), "time": quoted("00:00", "23:59:59.999999"), "uuid": UUIDS,
-        "json": DOCUMENTS, "jsonb": DOCUMENTS, "integer[]": quoted("{}", "{1,NULL}")},
+        "smallint": integers(16),
+        "integer": integers(32),
+        "bigint": integers(64),
+        "numeric(9,2)": decimals(9, 2),
+        "numeric(18,0)": decimals(18, 0),
+        "numeric(38,10)": decimals(38, 10),
+        "numeric": ["9" * 30 + ".9999", "-0.0001", "10.0000"],
+        "real": SINGLES + NO_NUMBERS,
+        "double precision": DOUBLES + NO_NUMBERS,
+        "boolean": ["true", "false"],
+        "varchar(8)": texts(8),
+        "char(8)": texts(8),
+        "varchar(64)": texts(64),
+        "text": texts(300),
+        "mood": quoted("new", "1"),
+        "bytea": [f"'\\x{digits}'" for digits in BYTES],
+        "date": DATES,
+        "timestamp(0)": times(0),
+        "timestamp": times(6),
+        "timestamptz(3)": times(3),
+        "timestamptz": times(6),
+        "time": quoted("00:00", "23:59:59.999999"),
+        "uuid": UUIDS,
+        "json": DOCUMENTS,
+        "jsonb": DOCUMENTS,
+        "integer[]": quoted("{}", "{1,NULL}"),
+    },
     "mariadb": {
-        "tinyint": integers(8), "int": integers(32), "int unsigned": integers(32, False), "bigint": integers(64),
-        "bigint unsigned": integers(64, False), "decimal(9,2)": decimals(9, 2), "decimal(38,10)": decimals(38, 10),
-        "float": SINGLES, "double": DOUBLES, "bit(8)": integers(8, False), "year": ["0", "1901", "2155"],
-        "varchar(8)": texts(8), "char(8)": texts(8), "varchar(64)": texts(64), "varchar(64) charset latin1": quoted("", "é "),
-        "text": texts(300), "mediumtext": texts(300), "enum('new','1')": quoted("new", "1"),
-        "binary(8)": [f"x'{digits}'" for digits in BYTES], "mediumblob": [f"x'{digits}'" for digits in BYTES], "date": DATES,
-        "datetime": times(0), "datetime(6)": times(6), "timestamp(6) null": times(6, "1970-01-02", "2038-01-18"),
-        "time(6)": quoted("-838:59:59", "01:02:03.5"), "uuid": UUIDS},
+        "tinyint": integers(8),
+        "int": integers(32),
+        "int unsigned": integers(32, False),
+        "bigint": integers(64),
+        "bigint unsigned": integers(64, False),
+        "decimal(9,2)": decimals(9, 2),
+        "decimal(38,10)": decimals(38, 10),
+        "float": SINGLES,
+        "double": DOUBLES,
+        "bit(8)": integers(8, False),
+        "year": ["0", "1901", "2155"],
+        "varchar(8)": texts(8),
+        "char(8)": texts(8),
+        "varchar(64)": texts(64),
+        "varchar(64) charset latin1": quoted("", "é "),
+        "text": texts(300),
+        "mediumtext": texts(300),
+        "enum('new','1')": quoted("new", "1"),
+        "binary(8)": [f"x'{digits}'" for digits in BYTES],
+        "mediumblob": [f"x'{digits}'" for digits in BYTES],
+        "date": DATES,
+        "datetime": times(0),
+        "datetime(6)": times(6),
+        "timestamp(6) null": times(6, "1970-01-02", "2038-01-18"),
+        "time(6)": quoted("-838:59:59", "01:02:03.5"),
+        "uuid": UUIDS,
+    },
     "sqlite": {
-        "integer": integers(64), "boolean": ["0", "1"], "real": DOUBLES + ["9e999"], "decimal(9,2)": decimals(9, 2),
-        "varchar(8)": texts(8), "text": texts(300), "blob": [f"x'{digits}'" for digits in BYTES],
-        "datetime": times(0) + times(6)[1::2], "": integers(64)},
+        "integer": integers(64),
+        "boolean": ["0", "1"],
+        "real": DOUBLES + ["9e999"],
+        "decimal(9,2)": decimals(9, 2),
+        "varchar(8)": texts(8),
+        "text": texts(300),
+        "blob": [f"x'{digits}'" for digits in BYTES],
+        "datetime": times(0) + times(6)[1::2],
+        "": integers(64),
+    },
 }
 CHOSEN_FIELDS = {"numeric": "decimal:4", "": "int64"}
 ROWS = max(len(values) for types in TYPES.values() for values in types.values())
@@ -86,8 +134,17 @@ class Database:
             self.client.append(name)
             self.sql("create type mood as enum ('new', '1')")
         elif kind == "mariadb":
-            self.client = ["mariadb", "--no-defaults", "-S", HERE + "/maria/socket", "-u", "root", "--default-character-set=utf8mb4", "-NB",
-                           "--init-command=set sql_mode = 'STRICT_ALL_TABLES,NO_BACKSLASH_ESCAPES', time_zone = '+00:00'"]
+            self.client = [
+                "mariadb",
+                "--no-defaults",
+                "-S",
+                HERE + "/maria/socket",
+                "-u",
+                "root",
+                "--default-character-set=utf8mb4",
+                "-NB",
+                "--init-command=set sql_mode = 'STRICT_ALL_TABLES,NO_BACKSLASH_ESCAPES', time_zone = '+00:00'",
+            ]
             self.target = f"mysql://unix_socket={HERE}/maria/socket db={name} user=root"
             run(self.client, f"create database {name} charset utf8mb4")
             self.client.append(name)
@@ -98,19 +155,35 @@ class Database:
         return run(self.client, "".join(statement + ";\n" for statement in statements)).stdout.splitlines()
 
     def create(self, types_of_tables):
-        self.sql(*(f"create table t{table} (id bigint primary key, {', '.join(f'c{i} {name}' for i, name in enumerate(types))})"
-                   for table, types in enumerate(types_of_tables)))
+        self.sql(
+            *(
+                f"create table t{table} (id bigint primary key, {', '.join(f'c{i} {name}' for i, name in enumerate(types))})"
+                for table, types in enumerate(types_of_tables)
+            )
+        )
 
     def exact(self, value):
         """An expression that differs for values that differ."""
-        return {"postgresql": "quote_nullable({0}::text)", "mariadb": "coalesce(hex(concat({0})), 'null')", "sqlite": "quote({0})"}[self.kind].format(value)
+        return {"postgresql": "quote_nullable({0}::text)", "mariadb": "coalesce(hex(concat({0})), 'null')", "sqlite": "quote({0})"}[
+            self.kind
+        ].format(value)
 
     def synchronise(self):
         done = run([TALLY, "sync", "run", self.file, "--once"], codes=(0, 1))
         if done.returncode:
-            causes = self.sql("select distinct chain_table, problem from tally_inbox where problem is not null",
-                              "select distinct target, detail from tally_outbox where status in ('refused', 'conflict') and reason <> 'transaction'")
-            sys.exit("\n".join([f"values do not arrive in, or leave {self.name}, whose types are {dict(enumerate(self.types))}:", *causes, done.stdout[-1000:]]))
+            causes = self.sql(
+                "select distinct chain_table, problem from tally_inbox where problem is not null",
+                "select distinct target, detail from tally_outbox where status in ('refused', 'conflict') and reason <> 'transaction'",
+            )
+            sys.exit(
+                "\n".join(
+                    [
+                        f"values do not arrive in, or leave {self.name}, whose types are {dict(enumerate(self.types))}:",
+                        *causes,
+                        done.stdout[-1000:],
+                    ]
+                )
+            )
 
 
 def adopt(kind):
@@ -118,7 +191,12 @@ def adopt(kind):
     adopter.create([adopter.types] * TABLES)
     rows = ", ".join(f"({row}, {', '.join(values[row % len(values)] for values in TYPES[kind].values())})" for row in range(ROWS))
     adopter.sql(*(f"insert into t{table} values {rows}" for table in range(TABLES)))
-    chosen = [f"--type=t{table}.c{i}={CHOSEN_FIELDS[name]}" for table in range(TABLES) for i, name in enumerate(adopter.types) if name in CHOSEN_FIELDS]
+    chosen = [
+        f"--type=t{table}.c{i}={CHOSEN_FIELDS[name]}"
+        for table in range(TABLES)
+        for i, name in enumerate(adopter.types)
+        if name in CHOSEN_FIELDS
+    ]
     run([TALLY, "sync", "adopt", "--db", adopter.target, "--file", adopter.file, "--contract", kind, "--capture", "triggers", *chosen])
     with open(adopter.file, "r+", encoding="utf-8") as file:
         settings = file.read().replace('direction = "capture"', 'direction = "both"')
@@ -138,14 +216,42 @@ def join(adopter, kind):
     same_types = {(i, i) for i in range(len(partner.types)) if kind == adopter.kind}
     local = set()
     while True:
-        done = run([TALLY, "sync", "join", adopter.kind, "--db", partner.target, "--file", partner.file, "--capture", "triggers", "--column-zone", "Z",
-                    "-o", "json", "--tables", ",".join(f"t{table}" for table in range(len(partner.types))),
-                    *(f"--except=t{table}.c{column}" for table, column in local)], codes=(0, 1))
+        done = run(
+            [
+                TALLY,
+                "sync",
+                "join",
+                adopter.kind,
+                "--db",
+                partner.target,
+                "--file",
+                partner.file,
+                "--capture",
+                "triggers",
+                "--column-zone",
+                "Z",
+                "-o",
+                "json",
+                "--tables",
+                ",".join(f"t{table}" for table in range(len(partner.types))),
+                *(f"--except=t{table}.c{column}" for table, column in local),
+            ],
+            codes=(0, 1),
+        )
         if done.returncode == 0:
             return partner, shared - local
         found = json.loads(done.stdout)
-        refused = {(int(re.match(r"t(\d+)", line)[1]), int(column)) for line in found["decisions"] for column in re.findall(r"the column c(\d+)", line)}
-        warned = {(int(table), int(column)) for line in found["notes"] if "unless the writers" in line for table, column in re.findall(r"t(\d+)\.c(\d+)", line)}
+        refused = {
+            (int(re.match(r"t(\d+)", line)[1]), int(column))
+            for line in found["decisions"]
+            for column in re.findall(r"the column c(\d+)", line)
+        }
+        warned = {
+            (int(table), int(column))
+            for line in found["notes"]
+            if "unless the writers" in line
+            for table, column in re.findall(r"t(\d+)\.c(\d+)", line)
+        }
         if not refused or refused & same_types:
             sys.exit(f"{partner.name} is refused for no type, or for that of the adopter: {refused & same_types or found['decisions']}")
         local |= refused | (warned - same_types)
@@ -155,13 +261,27 @@ def check(adopter, kind, first_copy):
     partner, pairs = join(adopter, kind)
     partner.synchronise()
     columns = ", ".join(f"c{i}" for i in range(len(adopter.types)))
-    partner.sql(*(f"insert into t{table} select id + {first_copy}, {columns} from t{table} where id < {ROWS}" for table in range(len(partner.types))))
+    partner.sql(
+        *(
+            f"insert into t{table} select id + {first_copy}, {columns} from t{table} where id < {ROWS}"
+            for table in range(len(partner.types))
+        )
+    )
     partner.synchronise()
     run([TALLY, "sync", "verify", partner.file])
     adopter.synchronise()
-    results = adopter.sql(*(f"select count(*) from t{table} a join t{table} b on b.id = a.id + {first_copy} "
-                            f"where a.id < {ROWS} and {adopter.exact(f'a.c{column}')} = {adopter.exact(f'b.c{column}')}" for table, column in sorted(pairs)))
-    wrong = [(adopter.types[column], partner.types[table]) for (table, column), count in zip(sorted(pairs), results, strict=True) if int(count) != ROWS]
+    results = adopter.sql(
+        *(
+            f"select count(*) from t{table} a join t{table} b on b.id = a.id + {first_copy} "
+            f"where a.id < {ROWS} and {adopter.exact(f'a.c{column}')} = {adopter.exact(f'b.c{column}')}"
+            for table, column in sorted(pairs)
+        )
+    )
+    wrong = [
+        (adopter.types[column], partner.types[table])
+        for (table, column), count in zip(sorted(pairs), results, strict=True)
+        if int(count) != ROWS
+    ]
     if wrong or len(pairs) < 2 * min(len(adopter.types), len(partner.types)):
         sys.exit(f"{partner.name}: of {len(pairs)} accepted pairs, these alter values: {wrong}")
     print(f"ok  {partner.name}: {len(pairs)} of {len(adopter.types) * len(partner.types)} pairs", flush=True)

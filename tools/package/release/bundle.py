@@ -14,8 +14,16 @@ VENDOR = HERE.parents[2] / "actors/gateway/console/web/vendor"
 # Headers and static libraries, which the programs do not name.
 COMPILED_IN = ["libboost1.81-dev", "libcereal-dev", "libcli11-dev", "liblua5.4-dev"]
 # The host's ODBC drivers and NSS modules can need these parts of the C library, and all parts must have the same version.
-LOADED_BY_OTHERS = ["libanl.so.1", "libdl.so.2", "libnsl.so.1", "libnss_compat.so.2", "libpthread.so.0", "libresolv.so.2",
-                    "librt.so.1", "libutil.so.1"]
+LOADED_BY_OTHERS = [
+    "libanl.so.1",
+    "libdl.so.2",
+    "libnsl.so.1",
+    "libnss_compat.so.2",
+    "libpthread.so.0",
+    "libresolv.so.2",
+    "librt.so.1",
+    "libutil.so.1",
+]
 NPM_LICENSES = {"MIT": "MIT", "Apache 2.0": "Apache-2.0"}
 
 prefix, launcher, sysroot = map(Path, sys.argv[1:4])
@@ -23,8 +31,11 @@ processor, version = sys.argv[4:]
 home, documents = prefix / "lib/tallymesh", prefix / "share/doc/tallymesh"
 multiarch = f"lib/{processor}-linux-gnu"
 # By path below / or /usr, which are the same directories on some machines.
-owners = {line.removeprefix("/usr"): listing.stem for listing in (sysroot / "var/lib/dpkg/info").glob("*.list")
-          for line in listing.read_text(errors="replace").splitlines()}
+owners = {
+    line.removeprefix("/usr"): listing.stem
+    for listing in (sysroot / "var/lib/dpkg/info").glob("*.list")
+    for line in listing.read_text(errors="replace").splitlines()
+}
 used_packages = set(COMPILED_IN)
 # The installation has them if the compiler is not Debian's.
 compiler_runtime = sorted(home.glob("lib*.so.*"))
@@ -95,25 +106,43 @@ def add_libraries():
 
 
 def spdx_package(name, package_version, license_expression, purl, **more):
-    return {"SPDXID": f"SPDXRef-{name}", "name": name, "versionInfo": package_version, "downloadLocation": "NOASSERTION",
-            "filesAnalyzed": False, "licenseDeclared": license_expression, **more,
-            "externalRefs": [{"referenceCategory": "PACKAGE-MANAGER", "referenceType": "purl", "referenceLocator": purl}]}
+    return {
+        "SPDXID": f"SPDXRef-{name}",
+        "name": name,
+        "versionInfo": package_version,
+        "downloadLocation": "NOASSERTION",
+        "filesAnalyzed": False,
+        "licenseDeclared": license_expression,
+        **more,
+        "externalRefs": [{"referenceCategory": "PACKAGE-MANAGER", "referenceType": "purl", "referenceLocator": purl}],
+    }
 
 
 def debian_packages():
     """One for each source package. Copies its copyright file."""
     licenses = dict(line.split(maxsplit=1) for line in (HERE / "licenses").read_text().splitlines() if line[0] != "#")
     sources = {}
-    for line in output("dpkg-query", f"--admindir={sysroot}/var/lib/dpkg", "--show",
-                       "--showformat=${source:Package} ${source:Version} ${Package}\n", *sorted(used_packages)).splitlines():
+    for line in output(
+        "dpkg-query",
+        f"--admindir={sysroot}/var/lib/dpkg",
+        "--show",
+        "--showformat=${source:Package} ${source:Version} ${Package}\n",
+        *sorted(used_packages),
+    ).splitlines():
         source, source_version, package = line.split()
         sources.setdefault((source, source_version), []).append(package)
     for (source, source_version), packages in sorted(sources.items()):
         if source not in licenses:
             sys.exit(f"the licence of {source} is unknown; add it to {HERE / 'licenses'}")
         shutil.copyfile(sysroot / "usr/share/doc" / packages[0] / "copyright", documents / "licenses" / source)
-        yield spdx_package(source, source_version, licenses[source], f"pkg:deb/debian/{source}@{quote(source_version)}?arch=source",
-                           supplier="Organization: Debian", sourceInfo="from the Debian packages " + ", ".join(packages))
+        yield spdx_package(
+            source,
+            source_version,
+            licenses[source],
+            f"pkg:deb/debian/{source}@{quote(source_version)}?arch=source",
+            supplier="Organization: Debian",
+            sourceInfo="from the Debian packages " + ", ".join(packages),
+        )
 
 
 def compiler_packages():
@@ -141,16 +170,35 @@ def add_licenses():
     name = f"tallymesh-{version}-{processor}"
     content = hashlib.sha256(json.dumps(dependencies).encode() + (home / "programs/tallyd").read_bytes()).hexdigest()
     relations = [("DOCUMENT", "DESCRIBES", "tallymesh")] + [("tallymesh", "DEPENDS_ON", each["name"]) for each in dependencies]
-    (documents / "tallymesh.spdx.json").write_text(json.dumps({
-        "spdxVersion": "SPDX-2.3", "dataLicense": "CC0-1.0", "SPDXID": "SPDXRef-DOCUMENT", "name": name,
-        "documentNamespace": f"https://spdx.org/spdxdocs/{name}-{content[:32]}",
-        "creationInfo": {"creators": [f"Tool: tallymesh-release-{version}"],
-                         "created": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(int(os.environ["SOURCE_DATE_EPOCH"])))},
-        "packages": [spdx_package("tallymesh", version, "Apache-2.0", f"pkg:generic/tallymesh@{version}"), *dependencies],
-        "hasExtractedLicensingInfos": [{"licenseId": "LicenseRef-public-domain", "name": "Public domain",
-                                        "extractedText": "The authors have put this work into the public domain."}],
-        "relationships": [{"spdxElementId": f"SPDXRef-{subject}", "relationshipType": kind, "relatedSpdxElement": f"SPDXRef-{other}"}
-                          for subject, kind, other in relations]}, indent=1) + "\n")
+    (documents / "tallymesh.spdx.json").write_text(
+        json.dumps(
+            {
+                "spdxVersion": "SPDX-2.3",
+                "dataLicense": "CC0-1.0",
+                "SPDXID": "SPDXRef-DOCUMENT",
+                "name": name,
+                "documentNamespace": f"https://spdx.org/spdxdocs/{name}-{content[:32]}",
+                "creationInfo": {
+                    "creators": [f"Tool: tallymesh-release-{version}"],
+                    "created": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(int(os.environ["SOURCE_DATE_EPOCH"]))),
+                },
+                "packages": [spdx_package("tallymesh", version, "Apache-2.0", f"pkg:generic/tallymesh@{version}"), *dependencies],
+                "hasExtractedLicensingInfos": [
+                    {
+                        "licenseId": "LicenseRef-public-domain",
+                        "name": "Public domain",
+                        "extractedText": "The authors have put this work into the public domain.",
+                    }
+                ],
+                "relationships": [
+                    {"spdxElementId": f"SPDXRef-{subject}", "relationshipType": kind, "relatedSpdxElement": f"SPDXRef-{other}"}
+                    for subject, kind, other in relations
+                ],
+            },
+            indent=1,
+        )
+        + "\n"
+    )
 
 
 add_launchers()

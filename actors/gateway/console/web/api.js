@@ -73,8 +73,7 @@ export async function describeTable(name) {
   return { ...table, columns: Object.keys(table.fields) };
 }
 
-export const newOperationId = () =>
-  Array.from(crypto.getRandomValues(new Uint8Array(16)), (x) => x.toString(16).padStart(2, '0')).join('');
+export const newOperationId = () => Array.from(crypto.getRandomValues(new Uint8Array(16)), (x) => x.toString(16).padStart(2, '0')).join('');
 
 /** Returns the receipt of a successful operation. A Failure has the code "pending" if it is not final in time. */
 export async function perform(operation) {

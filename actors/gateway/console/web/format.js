@@ -51,19 +51,19 @@ export const isUnreadable = (value) => typeof value?.encrypted === 'string';
 /** The account can ask for such a value. Its `hint` shows a part of it. */
 export const isMasked = (value) => value?.encrypted === 'masked' && typeof value.hint === 'string';
 export const unreadableText = ({ encrypted, hint }) =>
-  (isMasked({ encrypted, hint }) ? hint : t(hasText(`value.encrypted.${encrypted}`) ? `value.encrypted.${encrypted}` : 'value.encrypted'));
+  isMasked({ encrypted, hint }) ? hint : t(hasText(`value.encrypted.${encrypted}`) ? `value.encrypted.${encrypted}` : 'value.encrypted');
 
 export const number = (x) => format('NumberFormat').format(x);
 /** Intl formats a decimal string exactly. */
 export const decimal = (text) => format('NumberFormat', { minimumFractionDigits: text.split('.')[1]?.length ?? 0 }).format(text);
 export function size(bytes) {
   const power = Math.min(Math.floor(Math.log2(bytes || 1) / 10), 5);
-  return `${number(Math.round(10 * bytes / 1024 ** power) / 10)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'][power]}`;
+  return `${number(Math.round((10 * bytes) / 1024 ** power) / 10)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'][power]}`;
 }
 export const list = (names, style) => (locale === 'zh-CN' ? names.join('、') : format('ListFormat', { style }).format(names));
 /** Has room for all nodes of a large mesh, but not for hundreds of parties. */
 export const shortList = (names, most = 50) =>
-  (names.length > most ? t('list.more', { names: list(names.slice(0, most), 'narrow'), n: names.length - most }) : list(names));
+  names.length > most ? t('list.more', { names: list(names.slice(0, most), 'narrow'), n: names.length - most }) : list(names);
 /** For parts that have commas of their own. */
 export const clauses = (parts) => parts.join(locale === 'zh-CN' ? '；' : '; ');
 

@@ -31,12 +31,17 @@ export async function runJob(kind, request, { file = '', signal, onProgress, rev
   try {
     const response = await send(`/v1/jobs/${kind}`, { method: 'POST', headers, body, signal });
     for await (const line of linesOf(response)) {
-      if (!line.startsWith('{"progress"') && !line.startsWith('{"waiting"')) last = line; // an error can follow half a result
+      if (!line.startsWith('{"progress"') && !line.startsWith('{"waiting"'))
+        last = line; // an error can follow half a result
       else onProgress?.(JSON.parse(line).progress ?? { waiting: true });
     }
     last = typeof last === 'string' ? JSON.parse(last) : last;
   } catch (failure) {
-    throw signal?.aborted ? new Failure({ code: 'cancelled' }) : failure instanceof Failure ? failure : new Failure({ code: 'job_stopped' });
+    throw signal?.aborted
+      ? new Failure({ code: 'cancelled' })
+      : failure instanceof Failure
+        ? failure
+        : new Failure({ code: 'job_stopped' });
   }
   if ('result' in last) return last.result;
   throw new Failure(last.error ?? { code: 'job_stopped' });

@@ -51,8 +51,9 @@ export function follow() {
   }
 
   async function poll() {
-    const answer = await Promise.all([ask('/v1/mesh'), admin && standing === 'own' ? ask('/v1/why').catch(() => null) : null])
-      .catch((failure) => void (failure.status === 403 && announce('sessionend')));
+    const answer = await Promise.all([ask('/v1/mesh'), admin && standing === 'own' ? ask('/v1/why').catch(() => null) : null]).catch(
+      (failure) => void (failure.status === 403 && announce('sessionend')),
+    );
     if (stopped) return;
     timer = setTimeout(poll, pollMs);
     if (answer) {

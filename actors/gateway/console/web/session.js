@@ -56,6 +56,7 @@ export function reportActivity() {
     localStorage.setItem('activity', Date.now());
     sendWithProof('POST', '/v1/session/activity').catch(() => {}); // the frame shows a lost connection
   }
-  for (const name of ['pointerdown', 'keydown', 'wheel']) addEventListener(name, report, { capture: true, passive: true, signal: listening.signal });
+  for (const name of ['pointerdown', 'keydown', 'wheel'])
+    addEventListener(name, report, { capture: true, passive: true, signal: listening.signal });
   return () => listening.abort();
 }

@@ -9,8 +9,13 @@ const symbols = { eq: '=', gt: '>', gte: '>=', lt: '<', lte: '<=' };
 const float = /^-?\d+(\.\d+)?(e[-+]?\d+)?$/i;
 const numbers = ['int64', 'decimal', 'float32', 'float64'];
 const patterns = {
-  float32: float, float64: float,
-  int64: /^-?\d+$/, decimal: /^-?\d+(\.\d+)?$/, bool: /^(true|false)$/, bytes: /^([0-9a-f]{2})*$/i, date: /^\d{4}-\d\d-\d\d$/,
+  float32: float,
+  float64: float,
+  int64: /^-?\d+$/,
+  decimal: /^-?\d+(\.\d+)?$/,
+  bool: /^(true|false)$/,
+  bytes: /^([0-9a-f]{2})*$/i,
+  date: /^\d{4}-\d\d-\d\d$/,
 };
 
 function refuse() {
@@ -48,7 +53,8 @@ function monthBounds(kind, text) {
   if (!/^[1-9]\d{3}-(0[1-9]|1[0-2])$/.test(text) || !kind.includes('date')) refuse();
   const [year, month] = text.split('-');
   return [month - 1, month].map((index) =>
-    (kind !== 'datetime' ? new Date(Date.UTC(year, index)).toJSON().slice(0, 10) : new Date(year, index).toJSON()));
+    kind !== 'datetime' ? new Date(Date.UTC(year, index)).toJSON().slice(0, 10) : new Date(year, index).toJSON(),
+  );
 }
 
 function condition(table, [name, text]) {
@@ -61,13 +67,19 @@ function condition(table, [name, text]) {
   return `${left} >= ${first}\n  AND ${left} < ${next}`;
 }
 
-export const predicate = (table, conditions) => Object.entries(conditions).map((each) => condition(table, each)).join('\n  AND ');
+export const predicate = (table, conditions) =>
+  Object.entries(conditions)
+    .map((each) => condition(table, each))
+    .join('\n  AND ');
 export const quotedText = (text) => quoted(text, "'");
 
 /** `columns` are expressions. */
 export function select(table, columns, conditions) {
   const where = predicate(table, conditions);
-  return `SELECT ${columns.join(', ')}\nFROM ${table.table.split('.').map((name) => quoted(name)).join('.')}${where && `\nWHERE ${where}`}`;
+  return `SELECT ${columns.join(', ')}\nFROM ${table.table
+    .split('.')
+    .map((name) => quoted(name))
+    .join('.')}${where && `\nWHERE ${where}`}`;
 }
 
 /** Choices are sorted by the labels that the reader sees. */
@@ -84,7 +96,11 @@ function sortKey(table, field) {
 export function sortedRows(table, fields, conditions, sort) {
   const first = sort ? [sortKey(table, sort.replace(/^-/, '')) + (sort[0] === '-' ? ' DESC' : '')] : [];
   const order = [...first, ...table.key.map((name) => column(table, name))];
-  return `${select(table, fields.map((name) => column(table, name)), conditions)}\nORDER BY ${order.join(', ')}`;
+  return `${select(
+    table,
+    fields.map((name) => column(table, name)),
+    conditions,
+  )}\nORDER BY ${order.join(', ')}`;
 }
 
 /** What a summary can show: {id, field, how, sql, isGroup, currency, currencyIn}. The id is ".count", "FIELD" or "FIELD.HOW". */
@@ -107,7 +123,12 @@ export function termsOf(table) {
 
 /** The request of the job. `chosen` and `values` are terms. Amounts are also grouped by their currency. */
 export function summary(table, chosen, values, conditions) {
-  const of = (terms) => select(table, terms.map((term) => term.sql), conditions);
+  const of = (terms) =>
+    select(
+      table,
+      terms.map((term) => term.sql),
+      conditions,
+    );
   const currencies = termsOf(table).filter((term) => !term.how && values.some((x) => x.currencyIn && x.currencyIn === term.field));
   const groups = [...chosen, ...currencies.filter((term) => !chosen.some((x) => x.id === term.id))];
   if (groups.length === 0) return { query: of(values) };

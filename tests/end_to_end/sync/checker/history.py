@@ -12,19 +12,19 @@ from dataclasses import dataclass, field
 class Violation(Exception):
     """A broken promise, with the evidence."""
 
-    WHOLE, EQUAL, STATUS, BOUNDED = '1 (whole)', '2 (it ends equal)', '3 (status is true)', '4 (bounded)'
-    ONCE, PROGRESS = 'that a change takes effect once', 'that unrelated work goes on'
-    PRIVATE = 'that only shared columns leave'
-    ERASED, UNTOUCHED = 'that an erased value is only where the certificate says', 'that an erasure changes nothing else'
-    CONFIRMED = 'that each copy confirms an erasure'
+    WHOLE, EQUAL, STATUS, BOUNDED = "1 (whole)", "2 (it ends equal)", "3 (status is true)", "4 (bounded)"
+    ONCE, PROGRESS = "that a change takes effect once", "that unrelated work goes on"
+    PRIVATE = "that only shared columns leave"
+    ERASED, UNTOUCHED = "that an erased value is only where the certificate says", "that an erasure changes nothing else"
+    CONFIRMED = "that each copy confirms an erasure"
 
     def __init__(self, promise, evidence):
-        super().__init__(f'the promise {promise} is broken: {evidence}')
+        super().__init__(f"the promise {promise} is broken: {evidence}")
         self.promise = promise
 
 
 def describe(row, image):
-    return f'{row[0]} {row[1]} ' + ('absent' if image is None else f'= {image!r:.80}')
+    return f"{row[0]} {row[1]} " + ("absent" if image is None else f"= {image!r:.80}")
 
 
 @dataclass(eq=False)
@@ -52,7 +52,7 @@ class Transaction:
     may_overwrite: bool = False  # a person has let it win conflicts
 
     def __str__(self):
-        return f'transaction {self.number} ({self.purpose}, at {self.site})'
+        return f"transaction {self.number} ({self.purpose}, at {self.site})"
 
 
 class History:
@@ -71,8 +71,8 @@ class History:
                 continue
             parent = before and self.change_of(row, before)
             if before and not parent:
-                raise Violation(Violation.WHOLE, f'the application at {site} has read {describe(row, before)}, which nobody has committed')
-            assert not self.change_of(row, after), f'the workload repeats {describe(row, after)}'
+                raise Violation(Violation.WHOLE, f"the application at {site} has read {describe(row, before)}, which nobody has committed")
+            assert not self.change_of(row, after), f"the workload repeats {describe(row, after)}"
             transaction.changes.append(Change(transaction, row, after, parent))
         self._changes.update({(change.row, change.image): change for change in transaction.changes})
         self.counters.update(transaction.additions)

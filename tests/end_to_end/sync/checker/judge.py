@@ -18,7 +18,7 @@ def index(snapshot):
     images = {line[:2]: line[2:] for line in snapshot}
     if len(images) < len(snapshot):
         (table, key), count = Counter(line[:2] for line in snapshot).most_common(1)[0]
-        raise Violation(Violation.ONCE, f'{table} has the row {key} {count} times')
+        raise Violation(Violation.ONCE, f"{table} has the row {key} {count} times")
     return images
 
 
@@ -38,12 +38,12 @@ class Judge:
     def check(self, snapshot):
         """Raises a Violation. What the site has received once, it must keep."""
         received = {transaction for transaction in self.shown if transaction.site != self.site}
-        self._check(index(snapshot), received, Violation.ONCE, 'has shown before')
+        self._check(index(snapshot), received, Violation.ONCE, "has shown before")
 
     def check_complete(self, snapshot):
         """When the copies are equal, they must have every transaction that nobody can have discarded."""
         kept = {each for each in self.history.transactions if each.site not in self.history.discarding_sites}
-        self._check(index(snapshot), kept, Violation.ONCE, 'must have')
+        self._check(index(snapshot), kept, Violation.ONCE, "must have")
 
     def _check(self, images, required, promise, reason):
         lineages, witnesses = self._trace(images, {self.history.transactions[0], *required})
@@ -53,11 +53,14 @@ class Judge:
             for change in transaction.changes:
                 if self._is_accounted_for(change, lineages.get(change.row, ())):
                     continue
-                lack = f'it has {describe(change.row, images.get(change.row))} instead of {describe(change.row, change.image)}'
+                lack = f"it has {describe(change.row, images.get(change.row))} instead of {describe(change.row, change.image)}"
                 if witness := witnesses[transaction]:
-                    raise Violation(Violation.WHOLE, f'{self.site} shows a part of {transaction}: {describe(witness.row, witness.image)} '
-                                                     f'is from {witness.transaction}, but {lack}')
-                raise Violation(promise, f'{self.site} lacks {transaction}, which it {reason}: {lack}')
+                    raise Violation(
+                        Violation.WHOLE,
+                        f"{self.site} shows a part of {transaction}: {describe(witness.row, witness.image)} "
+                        f"is from {witness.transaction}, but {lack}",
+                    )
+                raise Violation(promise, f"{self.site} lacks {transaction}, which it {reason}: {lack}")
         self._check_counters(images, witnesses)
         self.shown = set(witnesses)
 
@@ -78,7 +81,7 @@ class Judge:
                 continue
             change = self.history.change_of(row, image)
             if not change:
-                raise Violation(Violation.WHOLE, f'{self.site} has {describe(row, image)}, which nobody has committed')
+                raise Violation(Violation.WHOLE, f"{self.site} has {describe(row, image)}, which nobody has committed")
             reveal(change)
         while unvisited:
             for change in unvisited.pop().changes:
@@ -103,12 +106,16 @@ class Judge:
             expected, found = sum(each.additions[row] for each in adders if each in shown), images.get(row, (None,))[0]
             if found != expected:
                 is_doubled = any(expected + each.additions[row] == found for each in adders if each in shown)
-                raise Violation(Violation.ONCE if is_doubled else Violation.WHOLE,
-                                f'the counter {row[1]} is {found} at {self.site}, but the transactions there add up to {expected}')
+                raise Violation(
+                    Violation.ONCE if is_doubled else Violation.WHOLE,
+                    f"the counter {row[1]} is {found} at {self.site}, but the transactions there add up to {expected}",
+                )
             first_missing = {}  # by site: additions of different sites commute
             for each in adders:
                 if each not in shown:
                     first_missing.setdefault(each.site, each)
                 elif each.site in first_missing and each.site not in history.discarding_sites:
-                    raise Violation(Violation.WHOLE, f'{self.site} shows {each} without {first_missing[each.site]}, '
-                                                     f'which has changed the counter {row[1]} before')
+                    raise Violation(
+                        Violation.WHOLE,
+                        f"{self.site} shows {each} without {first_missing[each.site]}, " f"which has changed the counter {row[1]} before",
+                    )

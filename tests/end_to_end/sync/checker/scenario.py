@@ -22,19 +22,19 @@ class Scenario:
     def __init__(self, plan, options, directory):
         self.plan, self.options, self.directory = plan, options, directory
         # How often the administrator chooses depends on timing, so that must not shift the workload.
-        self.random, self.choices = random.Random(f'work {plan.seed}'), random.Random(f'choices {plan.seed}')
+        self.random, self.choices = random.Random(f"work {plan.seed}"), random.Random(f"choices {plan.seed}")
         self.numbers = itertools.count(10_000)
         self.history, self.lock = History(), threading.Lock()
         self.tables = list(dict.fromkeys(ORDINARY_TABLES + [table for trouble in plan.troubles for table in trouble.tables]))
         self.source_tables = [table for trouble in plan.troubles for table in trouble.source_tables]
         self.mesh, self.connector = Mesh(options.programs, directory), None
         self.erasures = Erasures(self) if plan.erases else None
-        self.shared_tables = self.tables + ['customers'] * plan.erases
+        self.shared_tables = self.tables + ["customers"] * plan.erases
         self.sites, self.applications = [], []
         self.objectionable_rows = set()  # these cause a wait, so a person may give them up by name
         self.may_need_person = False  # although no trouble has to wait for one
         self.have_faults_ended = False
-        self.backup = directory / 'backup'  # of the source's host, after the initial load
+        self.backup = directory / "backup"  # of the source's host, after the initial load
         self.cleanup = ExitStack()
         # Until the copies are equal again, a site can keep discarded values. Work on these has no outcome that is promised.
         self._is_deciding = False
@@ -45,14 +45,14 @@ class Scenario:
         return self.sites[0]
 
     def note(self, text):
-        self.journal.append(f'{time.monotonic() - self._began_s:6.1f} s  {text}')
+        self.journal.append(f"{time.monotonic() - self._began_s:6.1f} s  {text}")
 
     def run(self):
         self._set_up()
         administrator, endings, awaits_person = Administrator(self), [], False
         self.work()
         for trouble in self.plan.troubles:
-            self.note(f'trouble: {trouble.name}')
+            self.note(f"trouble: {trouble.name}")
             endings.append(trouble.begin(self))
             self.work()
             self.check_progress()
@@ -69,14 +69,14 @@ class Scenario:
             administrator.decide()
             for trouble in self.plan.troubles:
                 if trouble.recurs:
-                    self.note(f'trouble again: {trouble.name}')
+                    self.note(f"trouble again: {trouble.name}")
                     trouble.begin(self)
-        self.note('the faults end')
+        self.note("the faults end")
         for end in filter(None, self.random.sample(endings, len(endings))):
             end()
         self.have_faults_ended = True
         administrator.settle(may_decide=awaits_person or self.may_need_person)
-        self.note('the copies are equal')
+        self.note("the copies are equal")
         self._is_deciding = False
         self.work()
         administrator.settle(may_decide=False)
@@ -128,16 +128,17 @@ class Scenario:
         and until a process has made up for a lost state. A later row must then pass.
         """
         for application in self.applications:
-            def probe():
-                return application.commit('probe', lambda statements: statements.insert('probes'))
 
-            if not has_lost_boundaries and (application.site.database.product != 'sqlite' or self.connector):
+            def probe():
+                return application.commit("probe", lambda statements: statements.insert("probes"))
+
+            if not has_lost_boundaries and (application.site.database.product != "sqlite" or self.connector):
                 self.await_arrival(probe())
                 continue
             probes, deadline_s = [probe()], time.monotonic() + self.options.patience
             while not self.wait_until(lambda: not all(map(self.lacking, probes)), 0.5):
                 if time.monotonic() > deadline_s:
-                    raise Violation(Violation.PROGRESS, f'none of {len(probes)} probes of {application.site.name} arrives everywhere')
+                    raise Violation(Violation.PROGRESS, f"none of {len(probes)} probes of {application.site.name} arrives everywhere")
                 probes.append(probe())
 
     def check_mirror_heights(self):
@@ -145,37 +146,40 @@ class Scenario:
         for site in self.sites:
             height, amounts = site.reader.claim() if site.is_mirror else (None, None)
             if height and (rows := differing_rows(amounts, self.mesh.amounts_at(height, self.tables))):
-                raise Violation(Violation.WHOLE, f'{site.name} claims the height {height}, but {len(rows)} rows differ, such as {min(rows)}')
+                raise Violation(
+                    Violation.WHOLE, f"{site.name} claims the height {height}, but {len(rows)} rows differ, such as {min(rows)}"
+                )
 
     def _check_complaint(self, administrator, is_known):
         """A wait for a person may take a moment to show. From then on, `status` must show it every time."""
         if not (administrator.complaining_sites() if is_known else self.wait_until(administrator.complaining_sites)):
-            raise Violation(Violation.STATUS, 'a transaction waits for a person, but `status` exits with 0 everywhere')
+            raise Violation(Violation.STATUS, "a transaction waits for a person, but `status` exits with 0 everywhere")
 
     def _check_no_local_changes(self):
         for site in self.sites:
             if site.writes:
                 continue
-            copies = json.loads(site.sync('undo', site.file, '-o', 'json').stdout)
-            if any(copy['action'] == 'update' for copy in copies) or re.search('local change|may differ', site.status().stdout):
-                raise Violation(Violation.STATUS, f'`status` or `undo` reports a local change at {site.name}, where nobody writes')
+            copies = json.loads(site.sync("undo", site.file, "-o", "json").stdout)
+            if any(copy["action"] == "update" for copy in copies) or re.search("local change|may differ", site.status().stdout):
+                raise Violation(Violation.STATUS, f"`status` or `undo` reports a local change at {site.name}, where nobody writes")
 
     def _check_source_tables(self):
         if PROFILES in self.source_tables and self.mesh.stores(PRIVATE_MARK):
-            raise Violation(Violation.PRIVATE, 'a value of profiles.secret has reached the chain')
+            raise Violation(Violation.PRIVATE, "a value of profiles.secret has reached the chain")
         if self.source_tables:
             self.check_comparison(self.source)
 
     def check_comparison(self, site):
         """A repair that is under way is lag, like a pending change. But the first comparison that takes place must find nothing."""
+
         def compare():
-            compared = site.sync('verify', site.file, must_succeed=False)
-            return 'has not repaired it yet' not in compared.stdout and compared
+            compared = site.sync("verify", site.file, must_succeed=False)
+            return "has not repaired it yet" not in compared.stdout and compared
 
         if not (compared := self.wait_until(compare)):
-            raise Violation(Violation.EQUAL, f'a table at {site.name} is not repaired')
+            raise Violation(Violation.EQUAL, f"a table at {site.name} is not repaired")
         if compared.returncode:
-            raise Violation(Violation.STATUS, f'`status` exits with 0 at {site.name}, but `verify` says:\n{compared.stdout}')
+            raise Violation(Violation.STATUS, f"`status` exits with 0 at {site.name}, but `verify` says:\n{compared.stdout}")
 
     def add_site(self, name, product, **role):
         site = Site(name, self.mesh, PRODUCTS[product](self.options.servers, self.directory, name), **role)
@@ -186,12 +190,15 @@ class Scenario:
         plan = self.plan
         self.cleanup.callback(self.mesh.stop)
         self.mesh.create()
-        if plan.source == 'kafka':
+        if plan.source == "kafka":
             self.connector = self.cleanup.enter_context(closing(Connector(self.options.programs, self.shared_tables)))
-        self.sites.append(self.add_site('source', plan.source_product, writes=True))
+        self.sites.append(self.add_site("source", plan.source_product, writes=True))
         for place, target in enumerate(plan.targets, 1):
-            self.sites.append(self.add_site(f'target{place}', target.removesuffix('-mirror'), writes=place < plan.writers,
-                                            is_mirror=target.endswith('-mirror')))
+            self.sites.append(
+                self.add_site(
+                    f"target{place}", target.removesuffix("-mirror"), writes=place < plan.writers, is_mirror=target.endswith("-mirror")
+                )
+            )
         for place, site in enumerate(self.sites):
             with closing(site.database.connect()) as session:
                 for table in [] if site.is_mirror else self.tables:
@@ -207,12 +214,12 @@ class Scenario:
 
         self._adopt()
         for site in self.sites[1:]:
-            direction = '--mirror' if site.is_mirror else '--both-ways' if site.writes else '--receive'
-            pairs = [f'shop.{table}={table}' if site.is_mirror else f'{table}=shop.{table}' for table in self.shared_tables]
-            history = ['--history'] * (plan.erases and self.random.random() < 0.5)
-            site.sync('init', site.file, '--db', site.database.url, *history, *(f'{direction}={pair}' for pair in pairs))
+            direction = "--mirror" if site.is_mirror else "--both-ways" if site.writes else "--receive"
+            pairs = [f"shop.{table}={table}" if site.is_mirror else f"{table}=shop.{table}" for table in self.shared_tables]
+            history = ["--history"] * (plan.erases and self.random.random() < 0.5)
+            site.sync("init", site.file, "--db", site.database.url, *history, *(f"{direction}={pair}" for pair in pairs))
         for site in self.sites:
-            site.sync('run', site.file, '--once')  # an initial load need not be whole, so the readers start after it
+            site.sync("run", site.file, "--once")  # an initial load need not be whole, so the readers start after it
             if site is self.source:
                 shutil.copytree(site.host.directory, self.backup)
             site.start()
@@ -221,25 +228,25 @@ class Scenario:
             self.cleanup.callback(site.reader.stop)
         for kind in plan.exports:
             self.erasures.exports.append(Export(self, kind))
-        self.note('set up')
+        self.note("set up")
 
     def _adopt(self):
         source = self.source
         if self.connector:
-            options = ['--kafka', self.connector.brokers, '--topics', 'erp.main.*']
+            options = ["--kafka", self.connector.brokers, "--topics", "erp.main.*"]
         else:
-            options = ['--capture', 'log' if self.plan.source == 'log' else 'triggers']
-        if 'counters' in self.tables and not self.plan.keeps_rows:
-            options += ['--counters', 'counters.amount']
+            options = ["--capture", "log" if self.plan.source == "log" else "triggers"]
+        if "counters" in self.tables and not self.plan.keeps_rows:
+            options += ["--counters", "counters.amount"]
         if PROFILES in self.source_tables:
-            options += ['--except', 'profiles.secret']
+            options += ["--except", "profiles.secret"]
         if self.erasures:
-            options += ['--personal', 'customers.name', '--personal', 'customers.phone', '--erasers', 'hq']
-            options += ['--except', 'customers.remark'] * (not self.connector) + ['--erase-here'] * (self.plan.eraser == 'sync')
-        source.sync('adopt', '--file', source.file, '--db', source.database.url, '--contract', 'shop', *options)
+            options += ["--personal", "customers.name", "--personal", "customers.phone", "--erasers", "hq"]
+            options += ["--except", "customers.remark"] * (not self.connector) + ["--erase-here"] * (self.plan.eraser == "sync")
+        source.sync("adopt", "--file", source.file, "--db", source.database.url, "--contract", "shop", *options)
         if self.plan.writers == 2:  # both belong to the one party of the mesh, so `adopt` expects no other writer
             file = source.host.directory / source.file
             file.write_text(file.read_text().replace('direction = "capture"', 'direction = "both"'))
         if self.erasures:
-            self.erasures.contract = (source.host.directory / 'shop.lua').read_text()
-        self.mesh.install(source.host.directory / 'shop.lua', self.wait_until)
+            self.erasures.contract = (source.host.directory / "shop.lua").read_text()
+        self.mesh.install(source.host.directory / "shop.lua", self.wait_until)

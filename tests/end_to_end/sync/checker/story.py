@@ -28,8 +28,17 @@ class Story:
         self._begin()
         stopped = [site for site in scenario.sites if site is not self.writer and draw.random() < 0.6]
         self._stop(*stopped)
-        for step in self._choose(self.new_phone, self.new_city, self.new_key, self.new_key, self.reuse_key, self.replace, self.take_key_of_deleted,
-                                 self.take_key_of_moved, self.new_version):
+        for step in self._choose(
+            self.new_phone,
+            self.new_city,
+            self.new_key,
+            self.new_key,
+            self.reuse_key,
+            self.replace,
+            self.take_key_of_deleted,
+            self.take_key_of_moved,
+            self.new_version,
+        ):
             self._take(step)
             erasures.await_rows([])
         customer, key = self.customer, self.customer.key
@@ -62,7 +71,9 @@ class Story:
             return erasures.await_rows(scenario.sites)
         erasures.await_rows(scenario.sites[1:])
         if not scenario.wait_until(lambda: scenario.source.status().returncode == 1):
-            raise Violation(Violation.STATUS, f'`status` exits with 0 at the source, whose application has not carried out {order.operation}')
+            raise Violation(
+                Violation.STATUS, f"`status` exits with 0 at the source, whose application has not carried out {order.operation}"
+            )
         return lambda: erasures.erase_in_application(customer)
 
     def _begin(self):
@@ -73,7 +84,9 @@ class Story:
             export.catch_up()
         scenario.check_progress()
         erasures.add_remarks(self.customer)
-        erasures.require_found(self.customer.marks, [NODE, *(site.name for site in scenario.sites), *(export.kind for export in erasures.exports)])
+        erasures.require_found(
+            self.customer.marks, [NODE, *(site.name for site in scenario.sites), *(export.kind for export in erasures.exports)]
+        )
 
     def _choose(self, *steps, limit=4):
         return self.random.choices(steps, k=self.random.randint(0, limit))
@@ -81,11 +94,11 @@ class Story:
     def _take(self, *steps):
         for step in steps:
             step()
-            self.scenario.note(f'  {step.__name__} at {self.writer.name}; the key is {self.customer.key}')
+            self.scenario.note(f"  {step.__name__} at {self.writer.name}; the key is {self.customer.key}")
 
     def _stop(self, *sites):
         for site in sites:
-            self.scenario.note(f'{site.name} stops')
+            self.scenario.note(f"{site.name} stops")
             site.terminate()
 
     def _lose_track(self):
@@ -93,23 +106,23 @@ class Story:
         self.scenario.may_need_person = True
         if was_inserted_again and self.random.random() < 0.5:
             return  # the source has lost track without a gap
-        if self.scenario.plan.source == 'log' and self.random.random() < 0.7:
-            self.scenario.note('the slot is dropped')
+        if self.scenario.plan.source == "log" and self.random.random() < 0.7:
+            self.scenario.note("the slot is dropped")
             self.writer.database.drop_slots()
         else:
-            self.scenario.note('the file of the state is lost')
-            for path in self.writer.host.directory.glob('*.state*'):
+            self.scenario.note("the file of the state is lost")
+            for path in self.writer.host.directory.glob("*.state*"):
                 path.unlink()
 
     def _add(self, key=None):
-        self.application.commit('customer', lambda statements: self.erasures.add(statements, key))
+        self.application.commit("customer", lambda statements: self.erasures.add(statements, key))
         return self.erasures.customers[-1]
 
     def _commit(self, write):
         """The bystander's change must arrive, also if the rest of the transaction must not."""
         bystander, amount = self.erasures.bystander, next(self.scenario.numbers)
-        bystander.values['amount'] = amount
-        self.application.commit('customer', lambda statements: (write(statements), update_row(statements, bystander.key, amount=amount)))
+        bystander.values["amount"] = amount
+        self.application.commit("customer", lambda statements: (write(statements), update_row(statements, bystander.key, amount=amount)))
 
     def _move(self, customer, key):
         self._commit(lambda statements: update_row(statements, customer.key, id=key))
@@ -119,12 +132,12 @@ class Story:
     # --- The steps. After the order, they write only marks that they have just read from the table.
 
     def new_phone(self):
-        mark = self.erasures.new_mark(self.customer, 'phone')
+        mark = self.erasures.new_mark(self.customer, "phone")
         self._commit(lambda statements: update_row(statements, self.customer.key, phone=mark))
         self.erasures.require_found([mark], [self.writer.name])
 
     def new_city(self):
-        city = self.customer.values['city'] = f'city {next(self.scenario.numbers)}'
+        city = self.customer.values["city"] = f"city {next(self.scenario.numbers)}"
         self._commit(lambda statements: update_row(statements, self.customer.key, city=city))
 
     def new_key(self, key=None):
@@ -175,4 +188,4 @@ class Story:
 
 
 def personal_columns(draw):
-    return draw.choice([PERSONAL, PERSONAL, ('phone',), ('name',)])
+    return draw.choice([PERSONAL, PERSONAL, ("phone",), ("name",)])

@@ -22,7 +22,10 @@ const partyMustSign = (call = '') => live.session.must_sign && /^(mesh|settlemen
  * - `operation(arguments, id)`: optional; makes a transaction from the result of `args`
  * - `request()`: in place of `call` and `args`, for a request that is no operation. It must be safe to repeat
  */
-export const Action = ({ primary, ...action }) => !isReadOnly() && !partyMustSign(action.call) && html`
+export const Action = ({ primary, ...action }) =>
+  !isReadOnly() &&
+  !partyMustSign(action.call) &&
+  html`
   <button class=${primary ? 'primary' : null} onClick=${() => announce('action', action)}>${action.label}</button>`;
 
 /** `param` is [contract, action, parameter], whose declaration limits the length. */
@@ -36,8 +39,9 @@ export function TextInput({ label, param: [contract, action, name], onText, ...r
 const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
 
 function Command({ contract, action, given }) {
-  const line = `tally call ${contract} ${action} --json ${quoted(JSON.stringify(given))} `
-    + `--url ${quoted(location.origin)} --sign-with ${live.session.name}.key`;
+  const line =
+    `tally call ${contract} ${action} --json ${quoted(JSON.stringify(given))} ` +
+    `--url ${quoted(location.origin)} --sign-with ${live.session.name}.key`;
   const command = given && html`<pre tabindex="0">${line}</pre>`;
   return html`
     <p>${withCode(t('action.signed'))}</p>
@@ -88,17 +92,23 @@ function Dialog({ label, about, call, signed, Form, args, fieldAt, operation, re
       <form onSubmit=${submit}>
         <h2>${label}</h2>
         <p>${about}</p>
-        ${Form && html`
+        ${
+          Form &&
+          html`
           <fieldset disabled=${busy || undecided}>
             <${Form} values=${values} error=${error} field=${field} set=${(name, value) => setValues((old) => ({ ...old, [name]: value }))} />
-          </fieldset>`}
+          </fieldset>`
+        }
         ${signed && html`<${Command} contract=${contract} action=${action} given=${given} />`}
         ${error && !field && html`<${Problem} error=${error} />`}
         ${undecided && html`<p>${t('action.undecided')}</p>`}
         <div class="actions">
           <button type="button" onClick=${() => dialog.current.close()}>${t(signed || busy || undecided ? 'close' : 'cancel')}</button>
-          ${!signed && html`
-            <button class="primary" disabled=${busy || !given} onClick=${ignoreRepeated}>${busy ? t('action.busy') : label}</button>`}
+          ${
+            !signed &&
+            html`
+            <button class="primary" disabled=${busy || !given} onClick=${ignoreRepeated}>${busy ? t('action.busy') : label}</button>`
+          }
         </div>
       </form>
     </dialog>`;
@@ -115,8 +125,15 @@ export function Actions() {
   });
   useEvent('performed', (event) => setReceipt(event.detail));
   // What was returned can have been erased.
-  useEvent('erase', () => receipt && hasReturned(receipt) && get(`/v1/operations/${receipt.id}`)
-    .catch(() => undefined).then((stored) => setReceipt((shown) => (shown === receipt ? stored : shown))));
+  useEvent(
+    'erase',
+    () =>
+      receipt &&
+      hasReturned(receipt) &&
+      get(`/v1/operations/${receipt.id}`)
+        .catch(() => undefined)
+        .then((stored) => setReceipt((shown) => (shown === receipt ? stored : shown))),
+  );
   useEvent('hashchange', () => {
     setAction();
     setReceipt();
@@ -126,11 +143,14 @@ export function Actions() {
     <div class="toast" role="status">
       ${failure && html`<${Problem} error=${failure} /><button onClick=${() => setFailure()}>${t('close')}</button>`}
       ${receipt && hasReturned(receipt) && html`<${Card} title=${t('operation.returned')}><${Returned} receipt=${receipt} /><//>`}
-      ${receipt && html`
+      ${
+        receipt &&
+        html`
         <div class="notice good">
           <${Icon} name="good" />${t('action.done', receipt)}
           <a href=${toOperation(receipt.id)}>${t('receipt')}</a>
           <button class="quiet" onClick=${() => setReceipt()}>${t('close')}</button>
-        </div>`}
+        </div>`
+      }
     </div>`;
 }

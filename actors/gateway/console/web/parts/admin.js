@@ -17,13 +17,17 @@ export const Shell = ({ line }) => html`<pre tabindex="0" translate=${false}>${l
 export const atThisNode = (words) => `tally ${words} --url '${location.origin}'`;
 
 /** Says why a screen has no buttons for the contracts `mesh` and `settlement`. */
-export const MustSign = () => live.session.must_sign && html`<p class="notice plain"><span>${withCode(t('party.must_sign', live.session))}</span></p>`;
+export const MustSign = () =>
+  live.session.must_sign && html`<p class="notice plain"><span>${withCode(t('party.must_sign', live.session))}</span></p>`;
 
 /** Of an account, or of a hosted party. */
-export const limitsOf = (x) => list([
-  x.bytes_per_day && t('account.bytes', { size: size(x.bytes_per_day) }),
-  x.gas_per_second && t('account.gas', { n: number(x.gas_per_second) }),
-].filter(Boolean)) || html`<span class="muted">${t('account.none')}</span>`;
+export const limitsOf = (x) =>
+  list(
+    [
+      x.bytes_per_day && t('account.bytes', { size: size(x.bytes_per_day) }),
+      x.gas_per_second && t('account.gas', { n: number(x.gas_per_second) }),
+    ].filter(Boolean),
+  ) || html`<span class="muted">${t('account.none')}</span>`;
 
 /** For an account of the own party, or without `account` for the party. */
 export function SetDisplayName({ account, present = '' }) {

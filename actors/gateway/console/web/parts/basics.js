@@ -78,11 +78,14 @@ export const Tabs = ({ of }) => html`
 export function Pager({ name, next }) {
   const { name: screen, parts, query } = currentRoute();
   const at = (cursor) => to([screen, ...parts], { ...query, [name]: cursor });
-  return (next || query[name]) && html`
+  return (
+    (next || query[name]) &&
+    html`
     <footer class="actions">
       ${query[name] && html`<a class="button" href=${at()}>${t('page.first')}</a>`}
       ${next && html`<a class="button" href=${at(next)}>${t('page.next')}</a>`}
-    </footer>`;
+    </footer>`
+  );
 }
 
 /** The node's own words, which are not translated. */

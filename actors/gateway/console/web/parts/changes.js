@@ -13,7 +13,9 @@ export const changeId = (x) => JSON.stringify([x.operation, x.author, x.key]);
 export const isRetirement = (x) => x.action === 'retire' || x.retired;
 
 /** Says that values are of an earlier version of the contract. */
-export const EarlierForm = ({ of }) => of && html`
+export const EarlierForm = ({ of }) =>
+  of &&
+  html`
   <p class="muted">
     ${t('form.earlier', of)} ${of.withheld.length > 0 && t('form.withheld', { names: of.withheld.join(', ') })}
   </p>`;
@@ -22,7 +24,11 @@ export const EarlierForm = ({ of }) => of && html`
 export function inForms(table, ...forms) {
   const changed = forms.flatMap((x) => x?.changed ?? []);
   const without = (all = {}) => Object.fromEntries(Object.entries(all).filter(([path]) => !changed.includes(path.split('.')[0])));
-  return { ...table, labels: without(table?.labels), fields: { ...table?.fields, ...Object.fromEntries(changed.map((name) => [name, ''])) } };
+  return {
+    ...table,
+    labels: without(table?.labels),
+    fields: { ...table?.fields, ...Object.fromEntries(changed.map((name) => [name, ''])) },
+  };
 }
 
 /** Different masks prove a change, but equal ones prove nothing. */
@@ -40,21 +46,47 @@ export function Diff({ table, before, after }) {
   const isUnknown = (name) => mayBeEqual(fieldOf(before, name), fieldOf(after, name));
   return html`
     <ul class="diff">
-      ${shown.map((name) => html`
+      ${shown.map(
+        (name) => html`
         <li>
           <span class="muted"><${Label} owner=${table} name=${name} /></span>
-          ${isUnknown(name) ? html`<span><${Value} of=${after[name]} /> <span class="muted">${t('diff.unknown')}</span></span>` : html`<span>
+          ${
+            isUnknown(name)
+              ? html`<span><${Value} of=${after[name]} /> <span class="muted">${t('diff.unknown')}</span></span>`
+              : html`<span>
             ${before && html`<del><${FieldValue} table=${table} name=${name} row=${before} /></del>`}
             ${before && after && ' → '}
             ${after && html`<ins><${FieldValue} table=${table} name=${name} row=${after} /></ins>`}
-          </span>`}
-        </li>`)}
+          </span>`
+          }
+        </li>`,
+      )}
     </ul>
-    ${shown.length < names.length && html`
-      <button type="button" class="quiet" onClick=${() => setExpanded(true)}>${t('diff.all', { n: names.length })}</button>`}`;
+    ${
+      shown.length < names.length &&
+      html`
+      <button type="button" class="quiet" onClick=${() => setExpanded(true)}>${t('diff.all', { n: names.length })}</button>`
+    }`;
 }
 
-const kindOf = (of) => (of.erased ? 'erased' : of.anonymises ? 'anonymised' : of.migration ? 'migrated' : isRetirement(of) ? 'retired' : of.old_key ? 'arrived' : of.new_key ? 'left' : !of.after ? 'deleted' : of.before ? 'changed' : 'created');
+const kindOf = (of) =>
+  of.erased
+    ? 'erased'
+    : of.anonymises
+      ? 'anonymised'
+      : of.migration
+        ? 'migrated'
+        : isRetirement(of)
+          ? 'retired'
+          : of.old_key
+            ? 'arrived'
+            : of.new_key
+              ? 'left'
+              : !of.after
+                ? 'deleted'
+                : of.before
+                  ? 'changed'
+                  : 'created';
 export const changeTitle = (change) => t(`change.${kindOf(change)}`, { key: (change.old_key ?? change.new_key)?.join(', ') });
 
 /** A change from a history or a trace. `children` say which row it is, and `end` closes the first line. */

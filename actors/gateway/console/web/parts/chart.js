@@ -9,15 +9,24 @@ const appearances = [{ color: '--accent' }, { color: '--warn', dash: [4, 3] }];
 const clock = (ms, timeStyle = 'short') => time(ms, { timeStyle });
 
 /** A value between two gaps has no line, so it needs a point. */
-const isolated = ({ data }, line) => data[line].flatMap((x, i, all) => (x !== null && (all[i - 1] ?? all[i + 1] ?? null) === null ? [i] : []));
+const isolated = ({ data }, line) =>
+  data[line].flatMap((x, i, all) => (x !== null && (all[i - 1] ?? all[i + 1] ?? null) === null ? [i] : []));
 
 /** `optionsOf(color, axis)` returns the options of one kind of chart. */
 function optionsFor(element, optionsOf, onCursor) {
   const style = getComputedStyle(element);
   const color = (name) => style.getPropertyValue(name);
-  const axis = { stroke: color('--muted'), font: `12px ${style.fontFamily}`, grid: { stroke: color('--edge'), width: 1 }, ticks: { show: false } };
+  const axis = {
+    stroke: color('--muted'),
+    font: `12px ${style.fontFamily}`,
+    grid: { stroke: color('--edge'), width: 1 },
+    ticks: { show: false },
+  };
   return {
-    width: element.clientWidth, height, ms: 1, padding: [8, 16, 0, 0],
+    width: element.clientWidth,
+    height,
+    ms: 1,
+    padding: [8, 16, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false } },
     hooks: { setCursor: [(plot) => onCursor(plot.cursor.idx)] },
@@ -49,10 +58,15 @@ function lineOptions(color, axis, lines) {
       { ...axis, size: 26, space: 60, values: (plot, all) => all.map((x) => clock(x)) },
       { ...axis, size: 56, values: (plot, all) => all.map(number) },
     ],
-    series: [{}, ...appearances.slice(0, lines).map((appearance) => ({
-      stroke: color(appearance.color), width: 1.5, dash: appearance.dash?.map((x) => x * devicePixelRatio),
-      points: { show: false, size: 4, fill: color(appearance.color), filter: isolated },
-    }))],
+    series: [
+      {},
+      ...appearances.slice(0, lines).map((appearance) => ({
+        stroke: color(appearance.color),
+        width: 1.5,
+        dash: appearance.dash?.map((x) => x * devicePixelRatio),
+        points: { show: false, size: 4, fill: color(appearance.color), filter: isolated },
+      })),
+    ],
   };
 }
 
@@ -70,9 +84,12 @@ export function Chart({ title, times, lines, empty }) {
     <figure class="chart">
       <figcaption>
         <b class="grow">${title}</b>
-        ${shown >= 0 && html`
+        ${
+          shown >= 0 &&
+          html`
           <span class="muted">${clock(times[shown], 'medium')}</span>
-          ${lines.map(([label, values]) => html`<span class="key">${label} <b>${values[shown] === null ? '–' : number(values[shown])}</b></span>`)}`}
+          ${lines.map(([label, values]) => html`<span class="key">${label} <b>${values[shown] === null ? '–' : number(values[shown])}</b></span>`)}`
+        }
       </figcaption>
       <div ref=${element} role="img" aria-label=${[title, `${clock(times[0])}–${clock(times.at(-1))}`, ...new Set(summaries)].join('; ')} />
       ${newest < 0 && html`<p class="muted">${empty}</p>`}
@@ -90,10 +107,20 @@ function columnOptions(color, axis, ticks, series) {
       y: { range: (plot, min, max) => [1.1 * Math.min(min, 0), max > 0 || min < 0 ? 1.1 * Math.max(max, 0) : 1] },
     },
     axes: [
-      { ...axis, size: 26, space: 60, incrs: [1, 2, 3, 5, 10], grid: { show: false }, values: (plot, places) => places.map((place) => ticks[place]) },
+      {
+        ...axis,
+        size: 26,
+        space: 60,
+        incrs: [1, 2, 3, 5, 10],
+        grid: { show: false },
+        values: (plot, places) => places.map((place) => ticks[place]),
+      },
       { ...axis, size: 56, incrs: steps, values: (plot, sizes) => sizes.map(compact.format) },
     ],
-    series: [{}, ...series.toReversed().map(({ appearance }) => ({ paths, width: 0, fill: color(`--${appearance}`), points: { show: false } }))],
+    series: [
+      {},
+      ...series.toReversed().map(({ appearance }) => ({ paths, width: 0, fill: color(`--${appearance}`), points: { show: false } })),
+    ],
   };
 }
 
@@ -104,7 +131,9 @@ function columnOptions(color, axis, ticks, series) {
  */
 export function ColumnChart({ title, titles, ticks, series }) {
   // uPlot does not stack. Each series is drawn up to the sum of those below it, and the lower ones are drawn over it.
-  const tops = series.map((_, stack) => titles.map((_, place) => series.slice(0, stack + 1).reduce((sum, { sizes }) => sum + sizes[place], 0)));
+  const tops = series.map((_, stack) =>
+    titles.map((_, place) => series.slice(0, stack + 1).reduce((sum, { sizes }) => sum + sizes[place], 0)),
+  );
   const data = [titles.map((_, place) => place), ...tops.reverse()];
   const [element, cursor] = usePlot((color, axis) => columnOptions(color, axis, ticks, series), data, String(data));
   const shown = cursor ?? titles.length - 1;

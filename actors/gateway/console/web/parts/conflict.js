@@ -31,7 +31,9 @@ export function stillConflicts({ before, theirs }) {
   if (!theirs) return false;
   const { after } = theirs[0];
   if (!before || !after) return Boolean(before || after);
-  return Object.entries(before).some(([name, old]) => [old, fieldOf(after, name)].every(isComparable) && !isSame(old, fieldOf(after, name)));
+  return Object.entries(before).some(
+    ([name, old]) => [old, fieldOf(after, name)].every(isComparable) && !isSame(old, fieldOf(after, name)),
+  );
 }
 
 const Author = ({ name, ms }) => html`<${AccountName} name=${name} /> · ${time(ms)}`;
@@ -54,8 +56,10 @@ export function Values({ table, entry: { row, before, theirs, action, time_ms: o
     return isDelete ? !isSame(old, other) : !isSame(ours === undefined ? old : ours, other) || (old !== undefined && !isSame(old, other));
   };
   const names = inOrder(table, Object.keys({ ...before, ...row })).filter(matters);
-  const cell = (values, name) => (isLeftOut(fieldOf(values, name)) ? html`<i class="muted">${t('sync.left_out')}</i>`
-    : html`<${FieldValue} table=${table} name=${name} row=${values} />`);
+  const cell = (values, name) =>
+    isLeftOut(fieldOf(values, name))
+      ? html`<i class="muted">${t('sync.left_out')}</i>`
+      : html`<${FieldValue} table=${table} name=${name} row=${values} />`;
   const ownCell = (values) => (name) => (fieldOf(values, name) === undefined ? '–' : cell(values, name));
   const clashes = (name) => {
     const [old, ours, other] = sides(name);
@@ -73,12 +77,19 @@ export function Values({ table, entry: { row, before, theirs, action, time_ms: o
       ${ownMs && html`<li><span class="muted">${t(isDelete ? 'sync.ours.deleted' : 'sync.ours.changed')}</span> <${Author} name=${account} ms=${ownMs} /></li>`}
       ${last && html`<li><span class="muted">${t(last.after ? 'sync.theirs.changed' : 'sync.theirs.deleted')}</span> <${Author} name=${last.author} ms=${last.time_ms} /></li>`}
     </ul>
-    ${names.length > 0 && html`<div class="versions"><${Table} rows=${names} columns=${[
-      [t('sync.field'), (name) => html`<${Label} owner=${table} name=${name} /> ${clashes(name) && html`<${Badge} tone="warn">${t('sync.conflict')}<//>`}`],
-      ...(before ? [[t('sync.before'), ownCell(before)]] : []),
-      [t('sync.ours'), isDelete ? deleted : ownCell(row)],
-      ...(last ? [[t('sync.theirs'), last.after ? theirCell : deleted]] : []),
-    ]} /></div>`}
+    ${
+      names.length > 0 &&
+      html`<div class="versions"><${Table} rows=${names} columns=${[
+        [
+          t('sync.field'),
+          (name) =>
+            html`<${Label} owner=${table} name=${name} /> ${clashes(name) && html`<${Badge} tone="warn">${t('sync.conflict')}<//>`}`,
+        ],
+        ...(before ? [[t('sync.before'), ownCell(before)]] : []),
+        [t('sync.ours'), isDelete ? deleted : ownCell(row)],
+        ...(last ? [[t('sync.theirs'), last.after ? theirCell : deleted]] : []),
+      ]} /></div>`
+    }
     ${last?.after && names.some((name) => sides(name).some(isUnreadable)) && html`<p class="muted">${t('sync.masked')}</p>`}
     ${last && Object.keys(table.hidden ?? {}).length > 0 && html`<p class="muted">${t('sync.hidden')}</p>`}`;
 }

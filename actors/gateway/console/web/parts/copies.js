@@ -59,8 +59,12 @@ export const NoCurrentCopies = ({ from: { isLoading, error } }) => html`
   <section class="glance ${isLoading ? 'plain' : 'warn'}" aria-busy=${isLoading}>
     <div class="summary">
       <${Icon} name=${isLoading ? 'plain' : 'warn'} />
-      ${isLoading ? html`<p>${t('loading')}</p>` : html`
-        <div role="alert"><h2>${t('copies.unknown')}</h2><p>${t('copies.unknown.hint')}</p><${Detail} text=${error?.message} /></div>`}
+      ${
+        isLoading
+          ? html`<p>${t('loading')}</p>`
+          : html`
+        <div role="alert"><h2>${t('copies.unknown')}</h2><p>${t('copies.unknown.hint')}</p><${Detail} text=${error?.message} /></div>`
+      }
     </div>
   </section>`;
 
@@ -79,7 +83,9 @@ function TroubleLine({ href, party, what, note, condition, nowMs }) {
 
 /** Who, what is wrong, which data, and since when. `titleOfTable` comes from useTableTitles. */
 export function CopyLine({ copy, nowMs, titleOfTable }) {
-  const titles = tablesOf(copy).filter(({ cause }) => cause === copy.cause).map(({ table, contract }) => isolated(contract ?? titleOfTable(table)));
+  const titles = tablesOf(copy)
+    .filter(({ cause }) => cause === copy.cause)
+    .map(({ table, contract }) => isolated(contract ?? titleOfTable(table)));
   const note = html`${nameOfCopy(copy)} · <${Name}>${shortList(titles, maxNamed)}<//>`;
   return html`<${TroubleLine} href=${toCopy(copy)} party=${copy.party} what=${causeText(copy)} note=${note} condition=${copy} nowMs=${nowMs} />`;
 }

@@ -30,18 +30,28 @@ export function Credentials({ of: account }) {
     loaded.retry();
   };
   return html`
-    <${Card} title=${t('credentials')} actions=${!account.admin && html`
+    <${Card} title=${t('credentials')} actions=${
+      !account.admin &&
+      html`
       <${Action} label=${t('credentials.reset')} about=${t(`credentials.reset.${usesProvider()}`, account)} request=${request('DELETE', 'login')} />
-      ${!usesProvider() && account.active && html`
-        <${Action} primary label=${t('credentials.invite')} about=${t('credentials.invite.about', account)} request=${request('POST', 'invitation')} />`}`}>
+      ${
+        !usesProvider() &&
+        account.active &&
+        html`
+        <${Action} primary label=${t('credentials.invite')} about=${t('credentials.invite.about', account)} request=${request('POST', 'invitation')} />`
+      }`
+    }>
       ${link && html`<div class="change commands"><p>${t('credentials.link', account)}</p><${Shell} line=${link} /></div>`}
-      <${Loaded} from=${loaded}>${(all) => (all.length === 0 ? html`<p class="padded muted">${t(`credentials.none.${usesProvider()}`)}</p>` : html`
+      <${Loaded} from=${loaded}>${(all) =>
+        all.length === 0
+          ? html`<p class="padded muted">${t(`credentials.none.${usesProvider()}`)}</p>`
+          : html`
         <${Table} rows=${all} columns=${[
           [t('credential.kind'), (x) => t(`credential.${x.kind}`)],
           [t('credential.age'), (x) => duration(now() - x.created_ms)],
           [t('credential.used'), (x) => (x.last_used_ms ? minuteOf(x.last_used_ms) : t('credential.never'))],
           [t('credential.notes'), (x) => html`<${Notes} of=${x} />`, 'wrapped'],
-        ]} />`)}
+        ]} />`}
       <//>
     <//>`;
 }

@@ -5,7 +5,11 @@ import { choiceOf, Label, typeOf } from './values.js';
 
 const float = /^(-?(\d+(\.\d+)?([eE](\+|-)?\d+)?|Infinity)|NaN)$/;
 const patterns = {
-  int64: /^-?\d+$/, decimal: /^-?\d+(\.\d+)?$/, float32: float, float64: float, bytes: /^([0-9a-fA-F]{2})*$/,
+  int64: /^-?\d+$/,
+  decimal: /^-?\d+(\.\d+)?$/,
+  float32: float,
+  float64: float,
+  bytes: /^([0-9a-fA-F]{2})*$/,
   uuid: /^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$/,
   datetime: /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,6})?(Z|(\+|-)\d\d:\d\d)$/,
   local_datetime: /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d{1,6})?$/,
@@ -89,7 +93,8 @@ export function FieldInput({ type, multiline, isBound, only, choiceText = (choic
   if (kind === 'datetime' && !isFine)
     return html`<input type="datetime-local" step="any" max="9999-12-31T23:59" ...${rest} value=${toLocal(rest.value)}
       onInput=${(event) => onText(new Date(event.target.value).toJSON() ?? '')} />`;
-  if (!only && kind !== 'bool' && kind !== 'one_of') return html`<input type="text" pattern=${patterns[kind]?.source} autocomplete="off" ...${common} />`;
+  if (!only && kind !== 'bool' && kind !== 'one_of')
+    return html`<input type="text" pattern=${patterns[kind]?.source} autocomplete="off" ...${common} />`;
   return html`
     <select ...${common}>
       <option value="" />
@@ -129,7 +134,8 @@ export function CheckedInput({ owner, field, fault, refusal, onText, ...rest }) 
 
 export function hintOf(type, text) {
   const { optional, kind, min = 0, max } = typeOf(type);
-  const hint = kind === 'datetime' && hasMicroseconds(text) ? t('type.microseconds') : t(`type.${kind}`, { min: Number(min), max: Number(max) });
+  const hint =
+    kind === 'datetime' && hasMicroseconds(text) ? t('type.microseconds') : t(`type.${kind}`, { min: Number(min), max: Number(max) });
   return hint + (optional ? t('type.optional') : '');
 }
 

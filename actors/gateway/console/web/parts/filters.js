@@ -11,7 +11,9 @@ export const Choice = ({ title, children }) => html`
   <div class="choices" role="group" aria-label=${title}><b>${title}</b><div>${children}</div></div>`;
 
 /** `options` lists [value, label]. */
-export const Adder = ({ label, options, add }) => options.length > 0 && html`
+export const Adder = ({ label, options, add }) =>
+  options.length > 0 &&
+  html`
   <select class="chip" aria-label=${label} value="" onChange=${(event) => add(event.target.value)}>
     <option value="">${label}</option>
     ${options.map(([value, text]) => html`<option value=${value}>${text}</option>`)}
@@ -32,19 +34,23 @@ function Months({ value, onText }) {
       <button type="button" class="chip" aria-label=${t('sums.year.next')} onClick=${() => step(1)}>›</button>
     </span>
     <span class="months">
-      ${Array.from({ length: 12 }, (_, i) => text(year, i + 1)).map((month, i) => html`
+      ${Array.from({ length: 12 }, (_, i) => text(year, i + 1)).map(
+        (month, i) => html`
         <${Chip} pressed=${month === value} onClick=${() => onText(month === value ? '' : month)}>
           ${time(Date.UTC(2000, i), { month: 'short', timeZone: 'UTC' })}
-        <//>`)}
+        <//>`,
+      )}
     </span>`;
 }
 
 /** The ways to filter by a field. The first is the default. */
 function modesOf(table, field) {
   const { kind, optional } = typeOf(table.fields[field]);
-  const modes = isNumeric(table.fields[field]) ? ['range', 'eq']
-    : kind?.includes('date') ? ['month', 'range', 'eq']
-    : { text: ['eq', 'contains', 'range'], json: ['contains', 'eq'] }[kind] ?? ['eq'];
+  const modes = isNumeric(table.fields[field])
+    ? ['range', 'eq']
+    : kind?.includes('date')
+      ? ['month', 'range', 'eq']
+      : ({ text: ['eq', 'contains', 'range'], json: ['contains', 'eq'] }[kind] ?? ['eq']);
   return [...modes, ...(optional ? ['missing'] : [])];
 }
 
@@ -70,16 +76,27 @@ export function isIndexed(table, conditions) {
   const all = Object.entries(conditions).map(([name, text]) => [text, ...name.split('.')]);
   const fields = new Set(all.map(([, field]) => field));
   // An account that reads only some rows can use no range, and not every index.
-  const [orders, lastRelations] = table.all_rows ? [[table.key, ...table.indexes], ['eq', 'gte', 'lte']] : [[table.key], ['eq']];
-  const answers = (order) => all.every(([text, field, is = 'eq']) => order.slice(0, fields.size).includes(field)
-    && (field === order[fields.size - 1] ? lastRelations.includes(is) : is === 'eq') && !faultOf(table.fields[field], text));
+  const [orders, lastRelations] = table.all_rows
+    ? [
+        [table.key, ...table.indexes],
+        ['eq', 'gte', 'lte'],
+      ]
+    : [[table.key], ['eq']];
+  const answers = (order) =>
+    all.every(
+      ([text, field, is = 'eq']) =>
+        order.slice(0, fields.size).includes(field) &&
+        (field === order[fields.size - 1] ? lastRelations.includes(is) : is === 'eq') &&
+        !faultOf(table.fields[field], text),
+    );
   return all.length === 0 || orders.some((order) => !order.some((name) => fieldOf(table.hidden, name)) && answers(order));
 }
 
 export function conditionsOf(table, filters) {
   const bound = (field, is, text) => (is === 'lte' ? upperBound(table.fields[field], text) : text);
   const all = filters.flatMap(({ field, mode, texts }) =>
-    relationsOf(mode).map((is) => [`${field}.${is}`, is === 'missing' ? 'true' : bound(field, is, texts[is])]));
+    relationsOf(mode).map((is) => [`${field}.${is}`, is === 'missing' ? 'true' : bound(field, is, texts[is])]),
+  );
   return Object.fromEntries(all.filter(([, text]) => text));
 }
 
@@ -106,10 +123,14 @@ export const readableFields = (table) => table.columns.filter((name) => fieldOf(
 
 export const Filters = ({ table, filters, change, children }) => html`
   <${Choice} title=${t('filter')}>
-    ${filters.map((filter, i) => html`
+    ${filters.map(
+      (filter, i) => html`
       <${Filter} key=${filter.field} table=${table} filter=${filter} change=${(next) => change(filters.with(i, next))}
-        remove=${() => change(filters.toSpliced(i, 1))} />`)}
+        remove=${() => change(filters.toSpliced(i, 1))} />`,
+    )}
     <${Adder} label=${t('sums.add_filter')} add=${(field) => change([...filters, newFilter(table, field)])}
-      options=${readableFields(table).filter((name) => !filters.some((x) => x.field === name)).map((name) => [name, labelOf(table, name)])} />
+      options=${readableFields(table)
+        .filter((name) => !filters.some((x) => x.field === name))
+        .map((name) => [name, labelOf(table, name)])} />
     ${children}
   <//>`;

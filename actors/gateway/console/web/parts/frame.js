@@ -35,7 +35,8 @@ function Search({ text = '' }) {
 
 function Connection() {
   const { mesh, stale } = useLive();
-  if (!stale && staleMs) return html`<p class="notice warn" role="status"><${Icon} name="warn" />${t('stale.node', { time: duration(staleMs) })}</p>`;
+  if (!stale && staleMs)
+    return html`<p class="notice warn" role="status"><${Icon} name="warn" />${t('stale.node', { time: duration(staleMs) })}</p>`;
   if (!stale) return mesh && html`<span class="live">${t('live', mesh)}</span>`;
   const text = mesh ? t('stale', { time: time(mesh.now_ms, { timeStyle: 'medium' }) }) : t('verdict.stale');
   return html`<span class="stale" role="alert"><${Badge} tone="warn">${text}<//></span>`;
@@ -52,8 +53,10 @@ export function Frame({ section, search, logOut, children }) {
       <nav>
         <div class="brand"><img src="/console/icon.svg" alt="" /><span>Tallymesh<small>${t('at_node', live.session)}</small></span></div>
         <div class="menu">
-          ${[...sections, ...(live.session.admin ? ['audit', 'admin'] : isAuditor() ? ['audit'] : [])].map((each) => html`
-            <a href=${to([each])} aria-current=${each === section ? 'page' : null}><${Icon} name=${each} />${t(each === 'compare' ? 'compare.title' : each)}</a>`)}
+          ${[...sections, ...(live.session.admin ? ['audit', 'admin'] : isAuditor() ? ['audit'] : [])].map(
+            (each) => html`
+            <a href=${to([each])} aria-current=${each === section ? 'page' : null}><${Icon} name=${each} />${t(each === 'compare' ? 'compare.title' : each)}</a>`,
+          )}
         </div>
         <div class="account">
           <b><${AccountName} name=${live.session.account} /></b>

@@ -28,7 +28,8 @@ export function findingsOf(node, why) {
 
 // These findings belong to no node. Each function lists {what, advice}.
 const worded = ({ code, parameters }) => ({
-  what: t(`finding.${code}`, { ...parameters, time: duration(parameters.for_ms ?? 0) }), advice: withCode(t(`advice.${code}`, parameters)),
+  what: t(`finding.${code}`, { ...parameters, time: duration(parameters.for_ms ?? 0) }),
+  advice: withCode(t(`advice.${code}`, parameters)),
 });
 const findingsWith = (codes) => (why) => (why?.findings ?? []).filter(({ code }) => codes.includes(code)).map(worded);
 export const keyFindings = findingsWith(['keys_lost', 'only_reader', 'keys_missing']);
@@ -57,7 +58,7 @@ export function Verdict({ withAdvice, belowCopies }) {
   const known = mesh && !stale;
   const sick = known ? sickFirst(mesh.nodes).filter((each) => each.state !== 'ok') : [];
   const [tone, sentence, href = '#/mesh'] = known
-    ? verdictOfNodes(mesh, sick) ?? verdictOfCopies(copies.current, belowCopies)
+    ? (verdictOfNodes(mesh, sick) ?? verdictOfCopies(copies.current, belowCopies))
     : ['plain', t(stale ? 'verdict.stale' : 'loading')];
   const counts = known && t('verdict.counts', { ...mesh, n: mesh.nodes.filter((each) => each.voter).length });
   const more = known && (mesh.taking_part === mesh.quorum && sick.length ? 'verdict.no_spare' : mesh.verdict === 'idle' && 'verdict.idle');
@@ -67,9 +68,12 @@ export function Verdict({ withAdvice, belowCopies }) {
         <${Icon} name=${tone} />
         <div><h2 aria-live="polite">${sentence}</h2><p>${stale ? t('verdict.stale.hint') : counts} ${more && t(more)}</p></div>
       </a>
-      ${withAdvice && sick.slice(0, mostNamed).map((node) => {
-        const [{ what, advice }] = findingsOf(node, why);
-        return html`<a class="line" href=${to(['partner', node.node])}><span class="grow"><b>${what}</b> ${advice}</span></a>`;
-      })}
+      ${
+        withAdvice &&
+        sick.slice(0, mostNamed).map((node) => {
+          const [{ what, advice }] = findingsOf(node, why);
+          return html`<a class="line" href=${to(['partner', node.node])}><span class="grow"><b>${what}</b> ${advice}</span></a>`;
+        })
+      }
     </section>`;
 }

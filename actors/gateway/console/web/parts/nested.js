@@ -26,7 +26,9 @@ export function valueOf(type, draft) {
   if (isLeftOut(type, draft)) return null;
   if (element) return draft.map((row) => valueOf(element, row.draft));
   if (!members) return valueFrom(type, draft);
-  return Object.fromEntries(Object.entries(mapped(members, (member, name) => valueOf(member, draft[name]))).filter(([, value]) => value !== null));
+  return Object.fromEntries(
+    Object.entries(mapped(members, (member, name) => valueOf(member, draft[name]))).filter(([, value]) => value !== null),
+  );
 }
 
 /** The owner of the members of a record, with their labels. */
@@ -60,19 +62,23 @@ function Grid({ owner, name, path, draft: rows, change }) {
   const line = ({ id, draft }, place) => html`
     <tr key=${id}>
       <th scope="row">${number(place + 1)}</th>
-      ${names.map((column) => html`
+      ${names.map(
+        (column) => html`
         <td>
           <${Cell} owner=${columns} name=${column} path="${path}.${place}${members ? `.${column}` : ''}" draft=${members ? draft[column] : draft}
             label=${t('grid.cell', { name: isolated(labelOf(columns, column)), n: place + 1 })}
             change=${(next) => change(rows.with(place, { id, draft: members ? { ...draft, [column]: next } : next }))} />
-        </td>`)}
+        </td>`,
+      )}
       <td>
         <button type="button" class="quiet" aria-label=${t('grid.remove', { n: place + 1 })} disabled=${!optional && rows.length <= min}
           onClick=${() => remove(place)}>×</button>
       </td>
     </tr>`;
   return html`
-    ${rows.length > 0 && html`
+    ${
+      rows.length > 0 &&
+      html`
       <div class="scroll">
         <table class="grid">
           <thead><tr>
@@ -80,7 +86,8 @@ function Grid({ owner, name, path, draft: rows, change }) {
           </tr></thead>
           <tbody>${rows.map(line)}</tbody>
         </table>
-      </div>`}
+      </div>`
+    }
     <button type="button" ref=${adder} disabled=${rows.length >= max} onClick=${() => change([...rows, newRow(element)])}>${t('grid.add')}</button>`;
 }
 
@@ -90,9 +97,11 @@ function Members({ owner, name, path, draft, change, isUnused }) {
   const isSkipped = isUnused || isLeftOut(owner.fields[name], draft);
   return html`
     <div class="members">
-      ${Object.keys(inner.fields).map((member) => html`
+      ${Object.keys(inner.fields).map(
+        (member) => html`
         <${Parameter} owner=${inner} name=${member} path="${path}.${member}" draft=${fieldOf(draft, member)} isUnused=${isSkipped}
-          change=${(next) => change({ ...draft, [member]: next })} />`)}
+          change=${(next) => change({ ...draft, [member]: next })} />`,
+      )}
     </div>`;
 }
 

@@ -22,7 +22,8 @@ function usePolled(path, pauseMs) {
 
 const toMs = (us) => (us === null ? null : us < 10000 ? Math.max(Math.round(us / 100), 1) / 10 : Math.round(us / 1000));
 
-const Mark = ({ kind }) => html`<td class=${marks[kind][1]}><span role="img" aria-label=${t(`links.${kind}`)}>${marks[kind][0]}</span></td>`;
+const Mark = ({ kind }) =>
+  html`<td class=${marks[kind][1]}><span role="img" aria-label=${t(`links.${kind}`)}>${marks[kind][0]}</span></td>`;
 
 function Cell({ from, to, us }) {
   if (from === to || (!from.voter && !to.voter)) return html`<${Mark} kind="none" />`;
@@ -35,11 +36,13 @@ function Cell({ from, to, us }) {
  * links that are down. `up`, `unknown` and `total` count links.
  */
 export function surveyLinks(nodes) {
-  const links = nodes.flatMap((from, i) => nodes.flatMap((to, j) => {
-    if (i >= j || (!from.voter && !to.voter)) return [];
-    const claims = [from.round_trip_us[j], to.round_trip_us[i]].filter((us) => us !== null);
-    return { ends: [from.node, to.node], claims };
-  }));
+  const links = nodes.flatMap((from, i) =>
+    nodes.flatMap((to, j) => {
+      if (i >= j || (!from.voter && !to.voter)) return [];
+      const claims = [from.round_trip_us[j], to.round_trip_us[i]].filter((us) => us !== null);
+      return { ends: [from.node, to.node], claims };
+    }),
+  );
   const broken = links.filter(({ claims }) => claims.includes(down));
   const endsOf = (some) => new Set(some.flatMap(({ ends }) => ends));
   const [affected, linked] = [endsOf(broken), endsOf(links.filter(({ claims }) => claims.some((us) => us !== down)))];
@@ -47,14 +50,18 @@ export function surveyLinks(nodes) {
   return {
     alone: nodes.map(({ node }) => node).filter((name) => affected.has(name) && !linked.has(name)),
     cut: broken.map(({ ends }) => ends).filter((ends) => ends.every((name) => linked.has(name))),
-    up: links.length - broken.length - unknown, unknown, total: links.length,
+    up: links.length - broken.length - unknown,
+    unknown,
+    total: links.length,
   };
 }
 
 function Problems({ nodes }) {
   const { alone, cut: pairs } = surveyLinks(nodes);
   const cut = pairs.map((ends) => ends.join(' ↔ '));
-  const line = (text, all) => all.length > 0 && html`
+  const line = (text, all) =>
+    all.length > 0 &&
+    html`
     <p>
       <${Badge} tone="bad">${t(text)}<//> <${Name}>${list(all.slice(0, maxNamedLinks))}<//>
       ${all.length > maxNamedLinks && ` ${t('links.more', { n: all.length - maxNamedLinks })}`}
@@ -68,11 +75,13 @@ const Matrix = ({ nodes }) => html`
     <table>
       <thead><tr><td />${nodes.map((x) => html`<th scope="col" title=${x.node}><${Name}>${x.node}<//></th>`)}</tr></thead>
       <tbody>
-        ${nodes.map((from) => html`
+        ${nodes.map(
+          (from) => html`
           <tr>
             <th scope="row" title=${from.node}><${Name}>${from.node}<//></th>
             ${nodes.map((to, i) => html`<${Cell} from=${from} to=${to} us=${from.round_trip_us[i]} />`)}
-          </tr>`)}
+          </tr>`,
+        )}
       </tbody>
     </table>
   </div>
@@ -90,9 +99,13 @@ export function useLinks() {
 export function Links({ from: loaded }) {
   const { data, current } = loaded;
   // The screen is rendered every second, and the matrix can have 16,000 cells.
-  const matrix = useMemo(() => data && html`
+  const matrix = useMemo(
+    () =>
+      data &&
+      html`
     <${Matrix} nodes=${current ?? data.nodes.map((node) => ({ ...node, round_trip_us: node.round_trip_us.map(() => null) }))} />`,
-  [data, current, locale]);
+    [data, current, locale],
+  );
   return html`<${Card} title=${t('links')}><${Loaded} from=${loaded}>${() => matrix}<//><//>`;
 }
 
@@ -105,9 +118,12 @@ function Charts({ of: load }) {
   return html`
     <div class="halves padded">
       <${Chart} title=${t('load.rate')} times=${times} empty=${t('load.rate.none')}
-        lines=${[[t('load.all'), operations.map((n) => (n === null ? null : n * 1000 / step_ms))]]} />
+        lines=${[[t('load.all'), operations.map((n) => (n === null ? null : (n * 1000) / step_ms))]]} />
       <${Chart} title=${t('load.latency')} times=${times} empty=${t('load.latency.none')}
-        lines=${[[t('load.p50'), p50_us.map(toMs)], [t('load.p99'), p99_us.map(toMs)]]} />
+        lines=${[
+          [t('load.p50'), p50_us.map(toMs)],
+          [t('load.p99'), p99_us.map(toMs)],
+        ]} />
     </div>
     <footer><small>${t('load.about')}</small></footer>`;
 }

@@ -24,7 +24,8 @@ function useRecent(path) {
 }
 
 /** All parties that have not left, with and without a node, sorted by name. */
-export const presentIn = ({ parties }) => parties.filter((x) => x.state !== 'left').sort((a, b) => a.party.localeCompare(b.party, 'en', { numeric: true }));
+export const presentIn = ({ parties }) =>
+  parties.filter((x) => x.state !== 'left').sort((a, b) => a.party.localeCompare(b.party, 'en', { numeric: true }));
 export const loadParties = async () => presentIn(await get('/v1/parties'));
 
 export const DisplayName = ({ text }) => text && html` <bdi class="display-name" translate=${false} title=${text}>${text}</bdi>`;

@@ -18,7 +18,11 @@ export async function fetchProof(path, attempts = 10) {
 
 export const verifyCommand = (file) => `tally verify ${file} --trust mesh.trust`;
 /** The name must be safe in a shell, because the reader copies the command. */
-export const proofFile = (table, key) => `${[table, ...key].join('-').replace(/[^\p{L}\p{N}._-]/gu, '_').slice(0, 80)}.proof`;
+export const proofFile = (table, key) =>
+  `${[table, ...key]
+    .join('-')
+    .replace(/[^\p{L}\p{N}._-]/gu, '_')
+    .slice(0, 80)}.proof`;
 export const saveProof = (proof, table, key) => download([proof], proofFile(table, key), 'application/octet-stream');
 
 /** Returns {busy, error, save}. */
@@ -26,7 +30,12 @@ export function useProofDownload(table, key) {
   const [state, setState] = useState({});
   function save() {
     setState({ busy: true });
-    fetchProof(rowPath(table, key)).then((proof) => saveProof(proof, table, key)).then(() => setState({}), (error) => setState({ error }));
+    fetchProof(rowPath(table, key))
+      .then((proof) => saveProof(proof, table, key))
+      .then(
+        () => setState({}),
+        (error) => setState({ error }),
+      );
   }
   return { ...state, save };
 }

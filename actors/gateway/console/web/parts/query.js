@@ -14,11 +14,12 @@ const lasting = ['bad_filter', 'bad_link', 'beyond_excel', 'no_encrypted_field',
 export const zone = () => Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /** `options` are those of runJob. */
-export const runSql = (request, options) => runJob('sql', request, options).catch((failure) => {
-  const code = { malformed: 'sql', not_found: 'sql', too_large: 'sql', forbidden: 'sql_unreadable' }[failure.code];
-  // The hints about .schema and .help are for the command line.
-  throw code ? new Failure({ code, detail: failure.detail.replace(/; \.(schema|tables|help) .*/, '') }) : failure;
-});
+export const runSql = (request, options) =>
+  runJob('sql', request, options).catch((failure) => {
+    const code = { malformed: 'sql', not_found: 'sql', too_large: 'sql', forbidden: 'sql_unreadable' }[failure.code];
+    // The hints about .schema and .help are for the command line.
+    throw code ? new Failure({ code, detail: failure.detail.replace(/; \.(schema|tables|help) .*/, '') }) : failure;
+  });
 
 /**
  * Returns {busy, progress, data, error, start, cancel, retry, reveal}. `start(work)` cancels the former work, and calls `work` with
@@ -36,7 +37,8 @@ export function useJob() {
     const show = (next) => job.controller === controller && setState(next);
     show({ busy: Boolean(work) });
     try {
-      if (work) show({ data: await work({ reveals, signal: controller.signal, onProgress: (progress) => show({ busy: true, progress }) }) });
+      if (work)
+        show({ data: await work({ reveals, signal: controller.signal, onProgress: (progress) => show({ busy: true, progress }) }) });
     } catch (error) {
       show({ error: controller.signal.aborted ? new Failure({ code: 'cancelled' }) : error });
     }
@@ -57,7 +59,14 @@ export function useQuery() {
 /** The Failure that says why the node runs no jobs, if that is so. A failed job says it too. */
 export function useJobsOff() {
   const [off, setOff] = useState();
-  useLayoutEffect(() => void describeJobs().then((jobs) => setOff(jobs.off), () => {}), []);
+  useLayoutEffect(
+    () =>
+      void describeJobs().then(
+        (jobs) => setOff(jobs.off),
+        () => {},
+      ),
+    [],
+  );
   return off;
 }
 
@@ -70,12 +79,15 @@ export function JobState({ of: { busy, progress = {}, error, cancel, retry, reve
     return html`<div class="notice plain" role="status"><span class="grow">${t('code.cancelled')}</span><button onClick=${retry}>${t('retry')}</button></div>`;
   if (error) return html`<${Problem} error=${error} retry=${lasting.includes(error.code) ? null : retry} />`;
   const step = progress.waiting ? 'waiting' : progress.total ? 'written' : progress.done ? 'read' : 'running';
-  return busy && html`
+  return (
+    busy &&
+    html`
     <div class="notice plain working" aria-busy="true">
       <progress aria-label=${t('sql.running')} />
       <span class="grow">${t(`sql.${step}`, { n: progress.done })}</span>
       <button onClick=${cancel}>${t('cancel')}</button>
-    </div>`;
+    </div>`
+  );
 }
 
 export function termTitle(table, { field, how, currency }) {
@@ -104,12 +116,26 @@ export function noteText(table, note) {
 export async function saveWorkbook(table, query, result, options, warnings = [], format) {
   const columns = columnsOf(table, result).map(({ title, field, how }) => {
     const { kind, choices = [] } = typeOf(field && !how ? table.fields[field] : '');
-    const labels = kind === 'bool' ? ['true', 'false'].map((x) => [x, t(`value.${x}`)]) : choices.map((x) => [x, choiceOf(table, field, x)]);
+    const labels =
+      kind === 'bool' ? ['true', 'false'].map((x) => [x, t(`value.${x}`)]) : choices.map((x) => [x, choiceOf(table, field, x)]);
     return { title, field, labels: Object.fromEntries(labels) };
   });
-  const facts = [[t('height'), result.height ? number(result.height) : ''], [t('sql.zone'), zone()], [t('sql.saved'), time(Date.now())],
-    ['SQL', query.length > 30000 ? `${query.slice(0, 30000).toWellFormed()}…` : query]];
-  const layout = { format, columns, warnings: [...warnings, ...result.notes.map((note) => noteText(table, note))], facts: facts.map(([title, text]) => ({ title, text })) };
+  const facts = [
+    [t('height'), result.height ? number(result.height) : ''],
+    [t('sql.zone'), zone()],
+    [t('sql.saved'), time(Date.now())],
+    ['SQL', query.length > 30000 ? `${query.slice(0, 30000).toWellFormed()}…` : query],
+  ];
+  const layout = {
+    format,
+    columns,
+    warnings: [...warnings, ...result.notes.map((note) => noteText(table, note))],
+    facts: facts.map(([title, text]) => ({ title, text })),
+  };
   const file = await runSql({ query, height: result.height, export: layout, table: format && table.table }, options);
-  download([bytesOf(file)], `${table.table}.${format ?? 'xlsx'}`, format === 'csv' ? 'text/csv' : 'application/vnd.openxmlformats-officedocument.spreadsheetml.sheet');
+  download(
+    [bytesOf(file)],
+    `${table.table}.${format ?? 'xlsx'}`,
+    format === 'csv' ? 'text/csv' : 'application/vnd.openxmlformats-officedocument.spreadsheetml.sheet',
+  );
 }

@@ -15,8 +15,9 @@ const maxShownRows = 20;
 const maxShownColumns = 8;
 
 const contractOf = (table) => table.table.split('.')[0];
-const hasKeyAtStart = (child, parent) => contractOf(child) === contractOf(parent)
-  && parent.key.every((name, i) => child.key[i] === name && typeOf(child.fields[name]).kind === typeOf(parent.fields[name]).kind);
+const hasKeyAtStart = (child, parent) =>
+  contractOf(child) === contractOf(parent) &&
+  parent.key.every((name, i) => child.key[i] === name && typeOf(child.fields[name]).kind === typeOf(parent.fields[name]).kind);
 
 /** Lists {table, fields, isDeclared}. The foreign keys of an adopted schema can be out of date. */
 function referencesTo(parent, tables) {
@@ -25,8 +26,11 @@ function referencesTo(parent, tables) {
   return tables.flatMap((table) => {
     const references = table.references ?? [];
     const declared = references.filter((x) => x.table === parent.table && x.fields.length === parent.key.length);
-    const isImplied = isOnlyOwner && table.key.length > parent.key.length && hasKeyAtStart(table, parent)
-      && !references.some((x) => String(x.fields) === String(parent.key));
+    const isImplied =
+      isOnlyOwner &&
+      table.key.length > parent.key.length &&
+      hasKeyAtStart(table, parent) &&
+      !references.some((x) => String(x.fields) === String(parent.key));
     const all = [...declared.map((x) => [x.fields, true]), ...(isImplied ? [[parent.key, false]] : [])];
     return Array.from(new Map(all.map(([fields, isDeclared]) => [String(fields), { table, fields, isDeclared }])).values());
   });
@@ -66,7 +70,11 @@ export async function loadReferrers(parent, key, { maxScannedRows = 50000, scans
   // One after the other, because an account can run only few jobs at once.
   for (const reference of referencesTo(parent, tables)) {
     const conditions = Object.fromEntries(reference.fields.map((name, i) => [`${name}.eq`, String(key[i])]));
-    groups.push({ ...reference, conditions, ...await read(reference.table, conditions).catch((error) => ({ rows: [], hasMore: true, error })) });
+    groups.push({
+      ...reference,
+      conditions,
+      ...(await read(reference.table, conditions).catch((error) => ({ rows: [], hasMore: true, error }))),
+    });
   }
   return groups;
 }
@@ -87,8 +95,12 @@ export function ReferringRows({ table, fields, conditions, rows, hasMore, error 
     <${Card} title=${html`<${Name}>${titleOf(table)}<//>`} actions=${matched}>
       ${error && html`<${Problem} error=${error} />`}
       ${rows.length > 0 && html`<${Table} columns=${columns} rows=${rows} />`}
-      ${table.readable && (hasMore || others.length > maxShownColumns) && html`
-        <${Line} href=${to(['table', table.table], conditions)}>${t(rows.length ? 'referrers.all' : 'referrers.search')}<//>`}
+      ${
+        table.readable &&
+        (hasMore || others.length > maxShownColumns) &&
+        html`
+        <${Line} href=${to(['table', table.table], conditions)}>${t(rows.length ? 'referrers.all' : 'referrers.search')}<//>`
+      }
     <//>`;
 }
 

@@ -10,7 +10,8 @@ const maxBars = 40;
 const maxLabelColumns = 4;
 
 const isNumber = (column) => column.type === 'int64' || column.type === 'decimal';
-export const monthText = (text) => (/^[1-9]\d{3}-\d\d$/.test(text) ? time(new Date(text), { year: 'numeric', month: 'long', timeZone: 'UTC' }) : text);
+export const monthText = (text) =>
+  /^[1-9]\d{3}-\d\d$/.test(text) ? time(new Date(text), { year: 'numeric', month: 'long', timeZone: 'UTC' }) : text;
 
 function Cell({ table, column: { field, how, type }, value }) {
   if (!value || value === true) return html`<${Value} of=${value} />`;
@@ -31,12 +32,13 @@ function Chart({ table, columns, rows, count }) {
   const shown = rows.slice(0, maxBars);
   const sizes = shown.map((row) => Number(row[measured]));
   const low = Math.min(0, ...sizes);
-  const percent = (size) => `${100 * size / (Math.max(0, ...sizes) - low || 1)}%`;
+  const percent = (size) => `${(100 * size) / (Math.max(0, ...sizes) - low || 1)}%`;
   const cell = (row, i) => html`<${Cell} table=${table} column=${columns[i]} value=${row[i]} />`;
   return html`
     <${Card} title=${html`<${Name}>${columns[measured].title}<//>`}>
       <ul class="bars">
-        ${shown.map((row, n) => html`
+        ${shown.map(
+          (row, n) => html`
           <li>
             <span>${labels.map((i, place) => [place > 0 && ' · ', cell(row, i)])}</span>
             <svg aria-hidden="true">
@@ -44,7 +46,8 @@ function Chart({ table, columns, rows, count }) {
               <line x1=${percent(-low)} x2=${percent(-low)} y2="100%" />
             </svg>
             <span class="number">${cell(row, measured)}</span>
-          </li>`)}
+          </li>`,
+        )}
       </ul>
       ${count > shown.length && html`<footer class="muted">${t('sums.first_bars', { n: shown.length, count })}</footer>`}
     <//>`;
@@ -59,7 +62,8 @@ export function Result({ table, query, result }) {
   const columns = columnsOf(table, result);
   const groups = columns.length - (total?.length ?? 0);
   const align = (column) => (isNumber(column) ? 'number' : null);
-  const cell = (value, i) => html`<td class=${align(columns[i]) ?? 'wrapped'}><${Cell} table=${table} column=${columns[i]} value=${value} /></td>`;
+  const cell = (value, i) =>
+    html`<td class=${align(columns[i]) ?? 'wrapped'}><${Cell} table=${table} column=${columns[i]} value=${value} /></td>`;
   const save = html`
     <button disabled=${saving.busy} onClick=${() => saving.start((options) => saveWorkbook(table, query, result, options))}>${t('xlsx')}</button>`;
   return html`
@@ -68,15 +72,22 @@ export function Result({ table, query, result }) {
     <${JobState} of=${saving} />
     <div class="result">
       <${Card} title=${t('sums.result', { n: count })} actions=${save}>
-        ${count === 0 ? html`<${Empty}>${t('rows.no_match')}<//>` : html`
+        ${
+          count === 0
+            ? html`<${Empty}>${t('rows.no_match')}<//>`
+            : html`
           <div class="scroll" tabindex="0">
             <table>
               <thead><tr>${columns.map((x) => html`<th scope="col" class=${align(x)}><${Name}>${x.title}<//></th>`)}</tr></thead>
               <tbody>${rows.map((row) => html`<tr>${row.map(cell)}</tr>`)}</tbody>
-              ${total && html`
-                <tfoot><tr><th scope="row" colspan=${groups}>${t('sums.total')}</th>${total.map((value, i) => cell(value, groups + i))}</tr></tfoot>`}
+              ${
+                total &&
+                html`
+                <tfoot><tr><th scope="row" colspan=${groups}>${t('sums.total')}</th>${total.map((value, i) => cell(value, groups + i))}</tr></tfoot>`
+              }
             </table>
-          </div>`}
+          </div>`
+        }
         <footer class="muted">
           <p>${height && html`${t('height')} <${BlockLink} height=${height} /> · `}${t('sql.zone')} <${Name}>${zone()}<//></p>
         </footer>

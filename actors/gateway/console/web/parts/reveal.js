@@ -34,6 +34,8 @@ export function useReveal(masked, load, version) {
     return () => clearTimeout(timer);
   }, [shown]);
   const isShown = shown?.identity === identity;
-  return [isShown ? shown.clear : masked,
-    identity && html`<${RevealButton} load=${load} onClear=${(clear) => setShown({ identity, clear })} hide=${isShown ? hide : null} />`];
+  return [
+    isShown ? shown.clear : masked,
+    identity && html`<${RevealButton} load=${load} onClear=${(clear) => setShown({ identity, clear })} hide=${isShown ? hide : null} />`,
+  ];
 }

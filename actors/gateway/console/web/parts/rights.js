@@ -19,12 +19,13 @@ function granteeText({ kind, name, role, parties: owners }, owner, parties, maxN
 }
 
 /** A field without an entry is neither hidden nor encrypted. */
-const granteesText = (grantees, { right }, owner, parties) => (!grantees ? t(`grantee.unlimited.${right}`)
-  : clauses(grantees.map((x) => granteeText(x, owner, parties))) || t('diff.no_one'));
+const granteesText = (grantees, { right }, owner, parties) =>
+  !grantees ? t(`grantee.unlimited.${right}`) : clauses(grantees.map((x) => granteeText(x, owner, parties))) || t('diff.no_one');
 
 /** If all tiers have a right under the same role, one entry says so. */
 function withTiersJoined(grantees) {
-  const isEverywhere = ({ role }) => tiers.every((tier) => grantees.some((each) => each.kind === 'tier' && each.name === tier && each.role === role));
+  const isEverywhere = ({ role }) =>
+    tiers.every((tier) => grantees.some((each) => each.kind === 'tier' && each.name === tier && each.role === role));
   return grantees.map((grantee) => (grantee.kind === 'tier' && isEverywhere(grantee) ? { kind: 'anyone', role: grantee.role } : grantee));
 }
 
@@ -32,18 +33,21 @@ function withTiersJoined(grantees) {
 export function rightsInForce(owner, parties, hasActions) {
   const maxNames = 8;
   function textsOf({ right, grantees }) {
-    if (grantees.length > 0) return [...new Set(withTiersJoined(grantees).map((grantee) => granteeText(grantee, owner, parties, maxNames)))];
+    if (grantees.length > 0)
+      return [...new Set(withTiersJoined(grantees).map((grantee) => granteeText(grantee, owner, parties, maxNames)))];
     return [t(hasActions && !['call', 'decrypt'].includes(right) ? 'contract.only_actions' : 'diff.no_one')];
   }
   const lines = (texts) => texts.map((text) => html`<p><${Name}>${text}<//></p>`);
   return Array.from(Map.groupBy(owner.rights, (right) => JSON.stringify(textsOf(right))).values(), (rights) => [
-    lines(rights.map(({ right, field }) => t(`may.${right}`, { name: isolated(labelOf(owner, field)) }))), lines(textsOf(rights[0])),
+    lines(rights.map(({ right, field }) => t(`may.${right}`, { name: isolated(labelOf(owner, field)) }))),
+    lines(textsOf(rights[0])),
   ]);
 }
 
 /** Whether the grantee `wide` includes `narrow`, whatever parties and rows there are. */
-const includes = (wide, narrow) => (!wide.role || wide.role === narrow.role)
-  && (wide.kind === 'anyone' ? narrow.kind !== 'contract' : isSame([{ ...wide, role: '' }], [{ ...narrow, role: '' }]));
+const includes = (wide, narrow) =>
+  (!wide.role || wide.role === narrow.role) &&
+  (wide.kind === 'anyone' ? narrow.kind !== 'contract' : isSame([{ ...wide, role: '' }], [{ ...narrow, role: '' }]));
 
 /** Those of `grantees` whom `others` do not include. */
 function beyond(grantees, others, owner, parties) {
@@ -61,12 +65,19 @@ function linesOf(owner, earlier, parties) {
     const existed = earlier && (!x.field || earlier.fields.includes(x.field));
     const gains = existed && beyond(next, old, owner, parties);
     return {
-      label: t(`may.${x.right}`, { name: isolated(labelOf(owner, x.field)) }), text: granteesText(next, x, owner, parties), stays,
-      gains, loses: existed && beyond(old, next, earlier, parties), needsKeys: gains && next && x.right === 'decrypt',
+      label: t(`may.${x.right}`, { name: isolated(labelOf(owner, x.field)) }),
+      text: granteesText(next, x, owner, parties),
+      stays,
+      gains,
+      loses: existed && beyond(old, next, earlier, parties),
+      needsKeys: gains && next && x.right === 'decrypt',
     };
   });
-  const added = (earlier?.fields ? owner.fields : []).filter((field) => !earlier.fields.includes(field))
-    .map((field) => t(find(owner, { right: 'decrypt', field }) ? 'may.field.encrypted' : 'may.field.clear', { name: isolated(labelOf(owner, field)) }));
+  const added = (earlier?.fields ? owner.fields : [])
+    .filter((field) => !earlier.fields.includes(field))
+    .map((field) =>
+      t(find(owner, { right: 'decrypt', field }) ? 'may.field.encrypted' : 'may.field.clear', { name: isolated(labelOf(owner, field)) }),
+    );
   return added.length > 0 ? [{ label: t('may.fields'), text: list(added) }, ...lines] : lines;
 }
 
@@ -82,25 +93,29 @@ function Grantees({ text, stays, gains, loses, needsKeys }) {
 export function Rights({ before, after, differences, parties }) {
   const counterpart = (all, owner) => all.find((x) => nameOf(x) === nameOf(owner));
   const parts = [
-    ...after.map((owner) => [owner, counterpart(before, owner)])
+    ...after
+      .map((owner) => [owner, counterpart(before, owner)])
       .map(([owner, earlier]) => ({ owner, change: earlier ? 'changed' : 'added', lines: linesOf(owner, earlier, parties) }))
       .filter((x) => x.lines.some((line) => !line.stays) || differences.some(({ subject }) => subject === `table ${x.owner.table}`)),
     ...before.filter((owner) => !counterpart(after, owner)).map((owner) => ({ owner, change: 'removed', lines: [] })),
   ];
   // Tables with the same rights are listed together.
   const groups = [...Map.groupBy(parts, (x) => JSON.stringify([Boolean(x.owner.table), x.change, x.lines])).values()];
-  const title = ({ labels, ...owner }) => (labels[''] ? `${isolated(titleOf({ ...owner, label: labels[''] }))} (${nameOf(owner)})` : nameOf(owner));
+  const title = ({ labels, ...owner }) =>
+    labels[''] ? `${isolated(titleOf({ ...owner, label: labels[''] }))} (${nameOf(owner)})` : nameOf(owner);
   return html`
     <${Card} title=${t(before.length ? 'may.changes' : 'may')}>
       ${parts.every((x) => x.change === 'changed' && x.lines.every((line) => line.stays !== false)) && html`<p class="padded">${t('may.same')}</p>`}
-      ${groups.map(([{ owner, change, lines }], i) => html`
+      ${groups.map(
+        ([{ owner, change, lines }], i) => html`
         <div class="change commands rights">
           <h3>
             ${before.length > 0 && html`<${Badge} tone=${{ added: 'good', removed: 'bad', changed: 'warn' }[change]}>${t(`diff.${change}`)}<//>`}
             ${' '}${t(owner.table ? 'table' : 'may.action')} <${Name}>${list(groups[i].map((x) => title(x.owner)))}<//>
           </h3>
           ${lines.length > 0 && html`<${Facts} of=${lines.map((x) => [html`<${Name}>${x.label}<//>`, html`<${Grantees} ...${x} />`])} />`}
-        </div>`)}
+        </div>`,
+      )}
       ${after.some((x) => x.action) && html`<footer class="muted">${t('may.actions')}</footer>`}
     <//>`;
 }

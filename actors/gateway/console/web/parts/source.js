@@ -12,7 +12,7 @@ const maxCells = 16_000_000; // beyond it, all old lines count as removed and al
 /** A version of genesis is in mesh.sources only after it was replaced. */
 export async function sourceOf(contract, digest) {
   if (!digest) return '';
-  const found = (await rowsOf('mesh.sources', { digest }))[0] ?? await get(`/v1/contracts/${encodeURIComponent(contract)}`);
+  const found = (await rowsOf('mesh.sources', { digest }))[0] ?? (await get(`/v1/contracts/${encodeURIComponent(contract)}`));
   if (found.digest !== digest) throw new Error(`no source ${digest}`);
   return found.source;
 }
@@ -56,21 +56,36 @@ function Difference({ aspect, name, before, after }) {
 /** First the rights in plain words, then `children`, then all that the contracts declare differently. */
 export function Differences({ before, after, parties, children }) {
   const [{ found, error }, setState] = useState({});
-  const run = () => runJob('diff', { before, after }).then((result) => setState({ found: result }), (failure) => setState({ error: failure }));
+  const run = () =>
+    runJob('diff', { before, after }).then(
+      (result) => setState({ found: result }),
+      (failure) => setState({ error: failure }),
+    );
   useLayoutEffect(() => void run(), []);
   return html`
-    ${found ? html`<${Rights} ...${found} parties=${parties} />`
-      : error ? html`<${Problem} error=${error} retry=${run} />` : html`<p class="loading" aria-busy="true">${t('loading')}</p>`}
+    ${
+      found
+        ? html`<${Rights} ...${found} parties=${parties} />`
+        : error
+          ? html`<${Problem} error=${error} retry=${run} />`
+          : html`<p class="loading" aria-busy="true">${t('loading')}</p>`
+    }
     ${children}
-    ${found && html`
+    ${
+      found &&
+      html`
       <${Card} title=${t('diff')}>
         <div class="change commands declarations">
-          ${Array.from(Map.groupBy(found.differences, (x) => x.subject), ([subject, own]) => html`
+          ${Array.from(
+            Map.groupBy(found.differences, (x) => x.subject),
+            ([subject, own]) => html`
             ${subject && html`<h3>${withCode(t(`diff.${subject.split(' ')[0]}`, { name: subject.split(' ')[1] }))}</h3>`}
-            <ul class="differences">${own.map(Difference)}</ul>`)}
+            <ul class="differences">${own.map(Difference)}</ul>`,
+          )}
           <p class="muted">${t('diff.functions')}</p>
         </div>
-      <//>`}`;
+      <//>`
+    }`;
 }
 
 const sourceLine = ({ sign, number, text }) => html`
@@ -84,8 +99,11 @@ export function Source({ lines }) {
   const count = (sign) => lines.filter((x) => x.sign === sign).length;
   const isNear = lines.map((_, i) => lines.slice(Math.max(i - contextLines, 0), i + contextLines + 1).some((x) => x.sign !== ' '));
   return html`
-    <${Card} title=${t('source', { added: count('+'), removed: count('−') })} actions=${isNear.includes(false) && html`
-      <button class="quiet" onClick=${() => setWhole(!whole)}>${t(whole ? 'source.changes' : 'source.whole')}</button>`}>
+    <${Card} title=${t('source', { added: count('+'), removed: count('−') })} actions=${
+      isNear.includes(false) &&
+      html`
+      <button class="quiet" onClick=${() => setWhole(!whole)}>${t(whole ? 'source.changes' : 'source.whole')}</button>`
+    }>
       <div class="source" tabindex="0" translate=${false}>
         ${lines.map((x, i) => (whole || isNear[i] ? sourceLine(x) : (i === 0 || isNear[i - 1]) && html`<div class="plain"><i>⋯</i></div>`))}
       </div>

@@ -28,7 +28,8 @@ const elapsed = (ms) => (ms < 1000 ? t('timeline.instant') : duration(ms));
  */
 function wayOf({ changes, next }, deliveries) {
   const own = changes.filter(({ identity }) => identity === changes[0].identity);
-  const steps = own.filter(({ action, migration }) => action === 'store' && !migration)
+  const steps = own
+    .filter(({ action, migration }) => action === 'store' && !migration)
     .map((change) => ({ change, author: change.author, height: change.height, timeMs: change.time_ms, deliveries: [] }));
   const firstHeight = steps.at(-1)?.height ?? Infinity;
   for (const delivery of deliveries.filter(({ height }) => height >= firstHeight)) {
@@ -46,21 +47,29 @@ function wayOf({ changes, next }, deliveries) {
 function Deed({ table, contract, change }) {
   const action = contract?.actions.find(({ action: name }) => change.call === `${contract.contract}.${name}`);
   const form = inForms(table, change.after_form);
-  const choices = inOrder(form, Object.keys(change.after ?? {})).map((name) => [name, change.after[name]])
-    .filter(([name, value]) => typeOf(fieldOf(form.fields, name)).choices && typeof value === 'string' && value !== fieldOf(change.before, name));
+  const choices = inOrder(form, Object.keys(change.after ?? {}))
+    .map((name) => [name, change.after[name]])
+    .filter(
+      ([name, value]) => typeOf(fieldOf(form.fields, name)).choices && typeof value === 'string' && value !== fieldOf(change.before, name),
+    );
   return html`
     <a href=${toOperation(change.operation, change.author, change.height)}><${Name}>${action ? titleOf(action) : changeTitle(change)}<//></a>
-    ${choices.slice(0, maxChoices).map(([name, value]) => html`
-      <${Badge}><${Name}>${labelOf(form, name)}<//> · <${Name}>${textOf(form, name, value)}<//><//>`)}`;
+    ${choices.slice(0, maxChoices).map(
+      ([name, value]) => html`
+      <${Badge}><${Name}>${labelOf(form, name)}<//> · <${Name}>${textOf(form, name, value)}<//><//>`,
+    )}`;
 }
 
 function Recipients({ deliveries }) {
   const shown = deliveries.toSorted((a, b) => isOpenDelivery(b) - isOpenDelivery(a)).slice(0, maxRecipients);
   return html`
     <div class="sent">
-      ${Array.from(Map.groupBy(shown, (delivery) => delivery.deadline_ms), ([deadlineMs, due]) => html`
+      ${Array.from(
+        Map.groupBy(shown, (delivery) => delivery.deadline_ms),
+        ([deadlineMs, due]) => html`
         <small>${deadlineMs ? t('timeline.due', { time: shortTime(deadlineMs) }) : t('timeline.sent')}</small>
-        ${due.map((delivery) => html`<p><span>${recipientOf(delivery)}</span> <${DeliveryState} of=${delivery} /></p>`)}`)}
+        ${due.map((delivery) => html`<p><span>${recipientOf(delivery)}</span> <${DeliveryState} of=${delivery} /></p>`)}`,
+      )}
       ${deliveries.length > shown.length && html`<small>${t('more', { n: deliveries.length - shown.length })}</small>`}
     </div>`;
 }
@@ -74,7 +83,8 @@ function Lanes({ table, contract, steps, parties }) {
     <div class="scroll" tabindex="0" ref=${scroller}>
       <ol class="timeline lanes-${lanes.length}">
         <li class="legend" aria-hidden="true">${lanes.map((tier, lane) => html`<b class="lane-${lane}">${tierTitle(tier)}</b>`)}</li>
-        ${steps.map((step, place) => html`
+        ${steps.map(
+          (step, place) => html`
           <li class="lane-${lanes.indexOf(tiers[place])}">
             <div class="when">${time(step.timeMs)}${step.takenMs !== undefined && html`<small>${t('timeline.taken', { time: elapsed(step.takenMs) })}</small>`}</div>
             ${place > 0 && tiers[place - 1] !== tiers[place] && html`<span class="turn from-${lanes.indexOf(tiers[place - 1])}" />`}
@@ -85,7 +95,8 @@ function Lanes({ table, contract, steps, parties }) {
               </div>
             </div>
             <${Recipients} deliveries=${step.deliveries} />
-          </li>`)}
+          </li>`,
+        )}
       </ol>
     </div>`;
 }
@@ -93,15 +104,19 @@ function Lanes({ table, contract, steps, parties }) {
 function Way({ table, contract, steps, isWhole, sent: { deliveries, complete } }) {
   const parties = useLoad(() => get('/v1/parties'), undefined, pauseMs);
   const awaited = [...new Set(deliveries.filter(isOpenDelivery).map(recipientOf))];
-  const span = isWhole && steps.length > 1 && html`<small>${t('timeline.span', { time: elapsed(steps.at(-1).timeMs - steps[0].timeMs) })}</small>`;
+  const span =
+    isWhole && steps.length > 1 && html`<small>${t('timeline.span', { time: elapsed(steps.at(-1).timeMs - steps[0].timeMs) })}</small>`;
   return html`
     <${Card} title=${t('timeline')} actions=${span}>
       ${parties.data ? html`<${Lanes} table=${table} contract=${contract} steps=${steps} parties=${parties.data.parties} />` : html`<${Loaded} from=${parties} />`}
       ${!isWhole && html`<footer class="muted">${t('timeline.cut', { n: steps.length })}</footer>`}
-      ${deliveries.length > 0 && html`
+      ${
+        deliveries.length > 0 &&
+        html`
         <footer class="awaited">
           ${!complete ? t('timeline.unchecked') : awaited.length ? t('timeline.awaited', { names: shortList(awaited) }) : t('timeline.confirmed')}
-        </footer>`}
+        </footer>`
+      }
     <//>`;
 }
 

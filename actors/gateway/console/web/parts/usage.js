@@ -6,7 +6,12 @@ import { html } from '../ui.js';
 import { Badge, Card, Loaded, Table } from './basics.js';
 
 // Without the account of the node's own software.
-const accountsOf = (node) => node.accounts.map((each) => each.account).filter((name) => !name.startsWith('node@')).slice(0, 3).join(', ');
+const accountsOf = (node) =>
+  node.accounts
+    .map((each) => each.account)
+    .filter((name) => !name.startsWith('node@'))
+    .slice(0, 3)
+    .join(', ');
 
 function leftOf(node) {
   const left = t('usage.left_of', { left: size(node.budget_left_bytes), all: size(node.bytes_per_day) });

@@ -50,9 +50,14 @@ function inLanguage(label = {}) {
   return tag && label[tag].replace(/\p{Bidi_Control}/gu, '').trim();
 }
 
-const builtinText = (...keys) => keys.map((key) => `builtin.${key}`).filter(hasText).map((key) => t(key))[0];
+const builtinText = (...keys) =>
+  keys
+    .map((key) => `builtin.${key}`)
+    .filter(hasText)
+    .map((key) => t(key))[0];
 /** `kind` is "field" or "choice". Built-in contracts declare no labels; texts/builtin.js has them. */
-const builtinLabel = (owner, kind, name) => hasText(`builtin.table.${owner?.table}`) && builtinText(`${kind}.${owner.table}.${name}`, `${kind}.${name}`);
+const builtinLabel = (owner, kind, name) =>
+  hasText(`builtin.table.${owner?.table}`) && builtinText(`${kind}.${owner.table}.${name}`, `${kind}.${name}`);
 
 /** An action of a built-in contract needs the member `contract`. */
 export const titleOf = (owner, name = owner.table ?? owner.action) =>
@@ -63,13 +68,16 @@ export const choiceOf = (owner, name, choice) =>
 
 const isOwnRefusal = (code) => code === 'refused_by_contract' || code === 'check_failed';
 /** What the contract calls a refusal by its own code. `owners` are its tables or actions. */
-export const refusalLabel = (owners, code, detail) => isOwnRefusal(code) && owners.map((x) => inLanguage(fieldOf(x.labels, `!${detail}`))).find(Boolean);
+export const refusalLabel = (owners, code, detail) =>
+  isOwnRefusal(code) && owners.map((x) => inLanguage(fieldOf(x.labels, `!${detail}`))).find(Boolean);
 
 /** For the `label` of an error. Without an answer of the node, the general text remains. */
 export async function loadRefusalLabel(contract, { code, detail }) {
   if (!contract || !isOwnRefusal(code)) return undefined;
   const [{ actions }, tables] = await Promise.all([
-    get(`/v1/contracts/${contract}`).catch(() => ({ actions: [] })), get('/v1/tables').catch(() => [])]);
+    get(`/v1/contracts/${contract}`).catch(() => ({ actions: [] })),
+    get('/v1/tables').catch(() => []),
+  ]);
   return refusalLabel([...actions, ...tables.filter((x) => x.table.startsWith(`${contract}.`))], code, detail);
 }
 
@@ -109,7 +117,8 @@ export function FieldValue({ table, name, row }) {
   const value = fieldOf(row, name);
   if (value && typeof value === 'string') return html`<${Value} of=${textOf(table, name, value)} />`;
   // The keys of a discrepancy have the rights of the table that it is about.
-  const hidden = value === undefined && (fieldOf(table.hidden, name) || (table.table === 'reconciliation.discrepancies' && name === 'keys'));
+  const hidden =
+    value === undefined && (fieldOf(table.hidden, name) || (table.table === 'reconciliation.discrepancies' && name === 'keys'));
   if (!hidden) return html`<${Value} of=${value} />`;
   const isCertain = hidden === 'all' || !typeOf(table.fields[name]).optional;
   return html`<${Withheld} icon="hidden">${t(isCertain ? 'value.hidden' : 'value.hidden_or_none')}<//>`;

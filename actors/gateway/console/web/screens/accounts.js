@@ -37,8 +37,11 @@ const Roles = ({ of }) => html`
 const isDangerous = (scope) => /^(settle|erase)/.test(scope);
 const Scopes = ({ of }) => html`
   <span class="badges">
-    ${of.admin ? html`<${Badge} tone="warn">${t('account.scopes.all')}<//>`
-      : of.scopes.map((scope) => html`<${Badge} tone=${isDangerous(scope) ? 'warn' : 'plain'}><${Name}>${scope}<//><//>`)}
+    ${
+      of.admin
+        ? html`<${Badge} tone="warn">${t('account.scopes.all')}<//>`
+        : of.scopes.map((scope) => html`<${Badge} tone=${isDangerous(scope) ? 'warn' : 'plain'}><${Name}>${scope}<//><//>`)
+    }
     ${of.scopes.length === 0 && html`<span class="muted">${t('account.none')}</span>`}
   </span>`;
 
@@ -53,8 +56,10 @@ const Auditor = ({ set }) => html`
   <label class="choice"><input type="checkbox" name="auditor" onChange=${(event) => set('auditor', event.target.checked)} />${t('account.auditor')}</label>`;
 
 const MoreScopes = ({ set }) => html`
-  ${grantable.map((kind) => html`
-    <label class="choice"><input type="checkbox" name=${kind} onChange=${(event) => set(kind, event.target.checked)} />${t(`account.scope.${kind}`)}</label>`)}
+  ${grantable.map(
+    (kind) => html`
+    <label class="choice"><input type="checkbox" name=${kind} onChange=${(event) => set(kind, event.target.checked)} />${t(`account.scope.${kind}`)}</label>`,
+  )}
   <${Input} name="contracts" label=${t('account.contracts')} hint=${t('account.contracts.hint')} set=${set} />`;
 
 const NewAccount = ({ set }) => html`
@@ -73,14 +78,20 @@ export function Accounts() {
     return [account, ...rolesIn(values)].every(isName) ? { name: account, roles: rolesIn(values), scopes } : null;
   }
   return html`
-    <${AdminPage} tab="accounts" actions=${live.session.admin && html`
+    <${AdminPage} tab="accounts" actions=${
+      live.session.admin &&
+      html`
       <${Action} primary label=${t('account.add')} about=${t('account.add.about', live.session)} call="mesh.add_account"
-        signed=${isGuest()} Form=${NewAccount} args=${args} />`}>
+        signed=${isGuest()} Form=${NewAccount} args=${args} />`
+    }>
       ${live.session.admin && html`<${MustSign} />`}
       <${Loaded} from=${loaded}>${(all) => html`
         <${Card}>
           <${Table} rows=${all} columns=${[
-            [t('account'), (x) => html`<a href=${to(['account', x.name])} translate=${false}>${x.name}</a><${DisplayName} text=${x.display_name} />`],
+            [
+              t('account'),
+              (x) => html`<a href=${to(['account', x.name])} translate=${false}>${x.name}</a><${DisplayName} text=${x.display_name} />`,
+            ],
             [t('account.roles'), (x) => html`<${Roles} of=${x} />`, 'wrapped'],
             [t('account.scopes'), (x) => html`<${Scopes} of=${x} />`, 'wrapped'],
             [t('state'), (x) => html`<${State} of=${x} />`],
@@ -91,11 +102,14 @@ export function Accounts() {
     <//>`;
 }
 
-const Kept = ({ names, mark, values, set }) => names.map((name) => html`
+const Kept = ({ names, mark, values, set }) =>
+  names.map(
+    (name) => html`
   <label class="choice">
     <input type="checkbox" checked=${!values[`${mark} ${name}`]} onChange=${(event) => set(`${mark} ${name}`, !event.target.checked)} />
     <${Name}>${name}<//>
-  </label>`);
+  </label>`,
+  );
 
 /** Only differences are sent, so that the change of a colleague is not undone. */
 function Changes({ of: x }) {
@@ -107,7 +121,12 @@ function Changes({ of: x }) {
     <${MoreScopes} set=${set} />`;
   function rights(values) {
     const unticked = (mark, names) => names.filter((name) => values[`${mark} ${name}`]);
-    const changes = { grant: rolesIn(values), revoke: unticked('role', x.roles), grant_scopes: scopesIn(values), revoke_scopes: unticked('scope', x.scopes) };
+    const changes = {
+      grant: rolesIn(values),
+      revoke: unticked('role', x.roles),
+      grant_scopes: scopesIn(values),
+      revoke_scopes: unticked('scope', x.scopes),
+    };
     return Object.values(changes).flat().length > 0 && changes.grant.every(isName) ? { name: x.name, ...changes } : null;
   }
   const toggle = x.active ? 'account.disable' : 'account.enable';
@@ -129,13 +148,19 @@ const Commands = ({ of: x }) => html`
 
 export function Account({ parts: [name] }) {
   const { admin, home } = live.session;
-  const loaded = useLoad(async () => (await loadAccounts()).find((x) => x.name === name) ?? Promise.reject(new Failure({ code: 'not_found' })));
+  const loaded = useLoad(
+    async () => (await loadAccounts()).find((x) => x.name === name) ?? Promise.reject(new Failure({ code: 'not_found' })),
+  );
   return html`
     <${Page} title=${`${name}@${home}`} back=${['#/accounts', t('accounts')]}
       about=${loaded.data?.display_name && html`<${DisplayName} text=${loaded.data.display_name} />`}
-      actions=${admin && loaded.data && html`
+      actions=${
+        admin &&
+        loaded.data &&
+        html`
         <${SetDisplayName} account=${name} present=${loaded.data.display_name} />
-        ${!loaded.data.admin && html`<${Changes} of=${loaded.data} />`}`}>
+        ${!loaded.data.admin && html`<${Changes} of=${loaded.data} />`}`
+      }>
       ${admin && html`<${MustSign} />`}
       <${Loaded} from=${loaded}>${(x) => html`
         <${Card}>

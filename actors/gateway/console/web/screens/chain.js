@@ -28,8 +28,10 @@ const Receipt = ({ receipt, block, author, call }) => html`
       [t('operation.changes'), number(receipt.changes)],
       hasReturned(receipt) && [t('operation.returned'), html`<${Returned} receipt=${receipt} />`],
     ]} />
-    ${receipt.events.map((x) => html`
-      <div class="padded structure"><span class="muted">${t('operation.event')}</span> <code>${x.name}</code><${Structure} of=${x.what} /></div>`)}
+    ${receipt.events.map(
+      (x) => html`
+      <div class="padded structure"><span class="muted">${t('operation.event')}</span> <code>${x.name}</code><${Structure} of=${x.what} /></div>`,
+    )}
   <//>`;
 
 function Changes({ changes, changes_left_out: leftOut, tableOf }) {
@@ -37,20 +39,32 @@ function Changes({ changes, changes_left_out: leftOut, tableOf }) {
   return html`
     <${Card} title=${t('changes')}>
       ${changes.length === 0 && html`<${Empty}>${t('changes.none')}<//>`}
-      ${changes.slice(0, most).map((x) => html`
+      ${changes.slice(0, most).map(
+        (x) => html`
         <${Change} table=${tableOf(x.table)} of=${x}>
           <a href=${toRecord(x.table, x.key ?? [])}><${Name}>${titleOf(tableOf(x.table))}<//> · <${Name}>${keyText(tableOf(x.table), x.key ?? [])}<//></a>
-        <//>`)}
-      ${changes.length > most && html`
-        <footer><button onClick=${() => setMost(most + changesAtOnce)}>${t('more', { n: changes.length - most })}</button></footer>`}
+        <//>`,
+      )}
+      ${
+        changes.length > most &&
+        html`
+        <footer><button onClick=${() => setMost(most + changesAtOnce)}>${t('more', { n: changes.length - most })}</button></footer>`
+      }
       ${leftOut > 0 && html`<footer class="muted">${t('only_first', { n: changes.length })}</footer>`}
     <//>`;
 }
 
 export function Operation({ parts: [id], query: { author, height } }) {
   const loaded = useLoad(async () => {
-    const [trace, tableOf] = await Promise.all([get(`/v1/operations/${encodeURIComponent(id)}/trace`, { author, height, calls: true }), loadTables()]);
-    return [trace, tableOf, await loadRefusalLabel(trace.call?.split('.')[0], { code: trace.receipt.result, detail: trace.receipt.detail })];
+    const [trace, tableOf] = await Promise.all([
+      get(`/v1/operations/${encodeURIComponent(id)}/trace`, { author, height, calls: true }),
+      loadTables(),
+    ]);
+    return [
+      trace,
+      tableOf,
+      await loadRefusalLabel(trace.call?.split('.')[0], { code: trace.receipt.result, detail: trace.receipt.detail }),
+    ];
   });
   return html`
     <${Page} title=${t('operation')} about=${html`<code>${id}</code>`}>
@@ -71,22 +85,29 @@ function titleOfCall(call, contracts) {
 
 function Operations({ block, page, tableOf, contracts }) {
   const isWhole = page.operations.length + page.left_out === block.operations;
-  const changes = (counts) => Object.entries(counts).map(([table, count]) => html`<div><${Name}>${titleOf(tableOf(table))}<//> × ${number(count)}</div>`);
+  const changes = (counts) =>
+    Object.entries(counts).map(([table, count]) => html`<div><${Name}>${titleOf(tableOf(table))}<//> × ${number(count)}</div>`);
   const link = ({ id, author, call }) => html`
     <a href=${toOperation(id, author, block.height)}>${call ? html`<${Name}>${titleOfCall(call, contracts)}<//>` : t('operation')}</a>
     <small class="wide"><code>${call ?? id}</code></small>`;
   return html`
     <${Card} title=${t('operations')}>
       ${block.operations === 0 && html`<${Empty}>${t('block.operations.none')}<//>`}
-      ${page.operations.length > 0 && html`<${Table} rows=${page.operations} columns=${[
-        [t('block.position'), ({ position }) => number(position + 1), 'wide'],
-        [t('action'), link, 'wrapped'],
-        [t('author'), ({ author }) => html`<${Name}><${AccountName} name=${author} /><//>`, 'wrapped'],
-        [t('result'), (operation) => html`<${Result} ...${operation} />`],
-        [t('block.changes'), (operation) => changes(operation.changes), 'wrapped'],
-      ]} />`}
-      ${page.left_out > 0 && html`
-        <footer class="muted">${t(isWhole ? 'block.operations.withheld' : 'block.operations.skipped', { n: page.left_out })}</footer>`}
+      ${
+        page.operations.length > 0 &&
+        html`<${Table} rows=${page.operations} columns=${[
+          [t('block.position'), ({ position }) => number(position + 1), 'wide'],
+          [t('action'), link, 'wrapped'],
+          [t('author'), ({ author }) => html`<${Name}><${AccountName} name=${author} /><//>`, 'wrapped'],
+          [t('result'), (operation) => html`<${Result} ...${operation} />`],
+          [t('block.changes'), (operation) => changes(operation.changes), 'wrapped'],
+        ]} />`
+      }
+      ${
+        page.left_out > 0 &&
+        html`
+        <footer class="muted">${t(isWhole ? 'block.operations.withheld' : 'block.operations.skipped', { n: page.left_out })}</footer>`
+      }
       <${Pager} name="from" next=${page.next} />
     <//>`;
 }
@@ -94,9 +115,17 @@ function Operations({ block, page, tableOf, contracts }) {
 export function Block({ parts, query: { from } }) {
   const height = Number(parts[0]);
   const { mesh } = useLive();
-  const loaded = useLoad(() => Promise.all([
-    get(`/v1/blocks/${height}`), get(`/v1/blocks/${height}/operations`, { from, limit: operationsAtOnce }), loadTables(), get('/v1/contracts'),
-  ]), undefined, blockPauseMs);
+  const loaded = useLoad(
+    () =>
+      Promise.all([
+        get(`/v1/blocks/${height}`),
+        get(`/v1/blocks/${height}/operations`, { from, limit: operationsAtOnce }),
+        loadTables(),
+        get('/v1/contracts'),
+      ]),
+    undefined,
+    blockPauseMs,
+  );
   const actions = html`
     ${height > 1 && html`<a class="button" href=${to(['block', height - 1])}>${t('block.previous')}</a>`}
     ${height < mesh?.height && html`<a class="button" href=${to(['block', height + 1])}>${t('block.next')}</a>`}`;

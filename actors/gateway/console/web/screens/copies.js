@@ -3,7 +3,18 @@ import { duration, locale, t } from '../format.js';
 import { live } from '../live.js';
 import { Card, Empty, Page } from '../parts/basics.js';
 import {
-  causeText, conditionText, CopyLine, isInStep, nameOfCopy, NoCurrentCopies, SilentNodeLine, tablesOf, toCopy, toneOfCopy, useCopies, useTableTitles,
+  causeText,
+  conditionText,
+  CopyLine,
+  isInStep,
+  nameOfCopy,
+  NoCurrentCopies,
+  SilentNodeLine,
+  tablesOf,
+  toCopy,
+  toneOfCopy,
+  useCopies,
+  useTableTitles,
 } from '../parts/copies.js';
 import { confirmsChanges } from '../parts/health.js';
 import { Icon } from '../parts/icons.js';
@@ -17,7 +28,9 @@ const worstFirst = ['differing', 'waiting', 'unknown', 'behind', 'in_step'];
 
 function Figure({ of: { total, in_step, not_compared, copies, now_ms }, children }) {
   const needPerson = copies.filter((copy) => copy.needs_person).length;
-  const oldestMs = copies.filter(isInStep).flatMap(tablesOf)
+  const oldestMs = copies
+    .filter(isInStep)
+    .flatMap(tablesOf)
     .reduce((oldest, { compared_ms = Infinity }) => Math.min(oldest, compared_ms), Infinity);
   // Reports travel on the chain, so none arrives while the mesh stands still.
   const isLive = live.mesh && confirmsChanges(live.mesh);
@@ -42,10 +55,15 @@ function Figure({ of: { total, in_step, not_compared, copies, now_ms }, children
 function Troubles({ of: { copies, now_ms } }) {
   const titleOfTable = useTableTitles();
   const [expanded, setExpanded] = useState(false);
-  const groups = Map.groupBy(copies.filter((copy) => !isInStep(copy)), (copy) => (copy.cause === 'node_silent' ? copy.node : copy));
-  const lines = Array.from(groups.values(), (group) => (group.length > 1
-    ? html`<${SilentNodeLine} key=${group[0].node} copies=${group} nowMs=${now_ms} />`
-    : html`<${CopyLine} key=${toCopy(group[0])} copy=${group[0]} nowMs=${now_ms} titleOfTable=${titleOfTable} />`));
+  const groups = Map.groupBy(
+    copies.filter((copy) => !isInStep(copy)),
+    (copy) => (copy.cause === 'node_silent' ? copy.node : copy),
+  );
+  const lines = Array.from(groups.values(), (group) =>
+    group.length > 1
+      ? html`<${SilentNodeLine} key=${group[0].node} copies=${group} nowMs=${now_ms} />`
+      : html`<${CopyLine} key=${toCopy(group[0])} copy=${group[0]} nowMs=${now_ms} titleOfTable=${titleOfTable} />`,
+  );
   const rest = expanded ? [] : lines.splice(maxLines);
   return html`
     ${lines}
@@ -61,7 +79,8 @@ export function Glance() {
   const loaded = useCopies();
   const { current } = loaded;
   if (!current) return html`<${NoCurrentCopies} from=${loaded} />`;
-  if (current.total === 0) return html`<section class="glance plain"><div class="summary"><${Icon} name="copies" /><p>${t('copies.none')}</p></div></section>`;
+  if (current.total === 0)
+    return html`<section class="glance plain"><div class="summary"><${Icon} name="copies" /><p>${t('copies.none')}</p></div></section>`;
   return html`<${Figure} of=${current}><${Troubles} of=${current} /><//>`;
 }
 
@@ -70,11 +89,14 @@ const cellsOf = (copy) => copy.contracts.map((condition) => ({ copy, condition, 
 /** Groups the cells into rows or columns: by their worst state, and then by name. */
 function axisOf(cells, field) {
   const rank = (group) => Math.min(...group.map(({ condition }) => worstFirst.indexOf(condition.state)));
-  return Array.from(Map.groupBy(cells, (cell) => cell[field]), ([name, group]) => ({ name, cells: group, rank: rank(group) }))
-    .sort((a, b) => a.rank - b.rank || a.name.localeCompare(b.name, 'en', { numeric: true }));
+  return Array.from(
+    Map.groupBy(cells, (cell) => cell[field]),
+    ([name, group]) => ({ name, cells: group, rank: rank(group) }),
+  ).sort((a, b) => a.rank - b.rank || a.name.localeCompare(b.name, 'en', { numeric: true }));
 }
 
-const comparedText = ({ compared_ms }, nowMs) => (compared_ms ? t('copy.compared', { time: duration(nowMs - compared_ms) }) : t('copy.not_compared'));
+const comparedText = ({ compared_ms }, nowMs) =>
+  compared_ms ? t('copy.compared', { time: duration(nowMs - compared_ms) }) : t('copy.not_compared');
 
 const Cell = ({ copy, condition, nowMs }) => html`
   <a class="cell ${toneOfCopy(condition)}" href=${toCopy(copy)} title=${causeText(condition)}>
@@ -88,15 +110,19 @@ const Row = ({ party, cells, contracts, nowMs }) => html`
     <th scope="row"><a href=${to(['partner', party])}><${PartyName} name=${party} /></a></th>
     ${contracts.map(({ name }) => {
       const own = cells.filter(({ contract }) => contract === name);
-      return own.length === 0 ? html`<td />` : html`
+      return own.length === 0
+        ? html`<td />`
+        : html`
         <td><span class="contract"><${Name}>${name}<//></span>${own.map((cell) => html`<${Cell} ...${cell} nowMs=${nowMs} />`)}</td>`;
     })}
   </tr>`;
 
 function Grid({ of: { copies, now_ms }, filter, setFilter }) {
   const text = filter.text.trim().toLowerCase();
-  const cells = copies.filter(({ party, node, name }) => [party, node, name].some((word) => word.toLowerCase().includes(text)))
-    .flatMap(cellsOf).filter(({ condition }) => !filter.onlyTroubled || !isInStep(condition));
+  const cells = copies
+    .filter(({ party, node, name }) => [party, node, name].some((word) => word.toLowerCase().includes(text)))
+    .flatMap(cellsOf)
+    .filter(({ condition }) => !filter.onlyTroubled || !isInStep(condition));
   const [parties, contracts] = [axisOf(cells, 'party'), axisOf(cells, 'contract')];
   return html`
     <div class="card copies">
@@ -109,13 +135,17 @@ function Grid({ of: { copies, now_ms }, filter, setFilter }) {
         </label>
         <span class="grow muted" role="status">${t('copies.shown', { n: parties.length, total: new Set(copies.map(({ party }) => party)).size })}</span>
       </div>
-      ${parties.length === 0 ? html`<${Empty}>${t('copies.no_match')}<//>` : html`
+      ${
+        parties.length === 0
+          ? html`<${Empty}>${t('copies.no_match')}<//>`
+          : html`
         <div class="scroll">
           <table>
             <thead><tr><th scope="col">${t('copy.party')}</th>${contracts.map(({ name }) => html`<th scope="col"><${Name}>${name}<//></th>`)}</tr></thead>
             <tbody>${parties.map((row) => html`<${Row} key=${row.name} party=${row.name} cells=${row.cells} contracts=${contracts} nowMs=${now_ms} />`)}</tbody>
           </table>
-        </div>`}
+        </div>`
+      }
     </div>`;
 }
 

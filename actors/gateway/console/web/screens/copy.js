@@ -3,7 +3,17 @@ import { duration, t, time } from '../format.js';
 import { isGuest, live } from '../live.js';
 import { Shell } from '../parts/admin.js';
 import { Card, Empty, Facts, Line, Page, Table, withCode } from '../parts/basics.js';
-import { causeText, Condition, isInStep, nameOfCopy, NoCurrentCopies, tablesOf, toneOfCopy, useCopies, useTableTitles } from '../parts/copies.js';
+import {
+  causeText,
+  Condition,
+  isInStep,
+  nameOfCopy,
+  NoCurrentCopies,
+  tablesOf,
+  toneOfCopy,
+  useCopies,
+  useTableTitles,
+} from '../parts/copies.js';
 import { Icon } from '../parts/icons.js';
 import { AccountName, PartyName } from '../parts/party.js';
 import { Name } from '../parts/values.js';
@@ -43,16 +53,20 @@ function Advice({ copy, cause, isNamed }) {
 function ToDo({ copy }) {
   const causes = [...new Set([copy, ...tablesOf(copy)].filter((condition) => !isInStep(condition)).map(({ cause }) => cause))];
   const { admin, home } = live.session;
-  return causes.length > 0 && html`
+  return (
+    causes.length > 0 &&
+    html`
     <${Card} title=${t('copy.todo')}>
       ${causes.map((cause) => html`<${Advice} copy=${copy} cause=${cause} isNamed=${causes.length > 1} />`)}
       ${causes.includes('node_silent') && html`<${Line} href=${to(['partner', copy.node])}>${t('copy.to_node', copy)}<//>`}
       ${admin && !isGuest() && home === copy.party && copy.kind !== 'comparison' && html`<${Line} href="#/syncs">${t('copy.to_syncs')}<//>`}
-    <//>`;
+    <//>`
+  );
 }
 
 const lastCompared = ({ compared_ms }) => (compared_ms ? time(compared_ms) : t('copy.not_compared'));
-const directionOf = ({ sends, receives }) => (sends || receives ? t(`copy.direction.${sends && receives ? 'both' : sends ? 'sends' : 'receives'}`) : '–');
+const directionOf = ({ sends, receives }) =>
+  sends || receives ? t(`copy.direction.${sends && receives ? 'both' : sends ? 'sends' : 'receives'}`) : '–';
 
 function Details({ copy, nowMs }) {
   const titleOfTable = useTableTitles();
@@ -62,7 +76,11 @@ function Details({ copy, nowMs }) {
     copy.count > 0 && copy.state !== 'differing' && t('copy.waiting', { n: copy.count }),
   ];
   const columns = [
-    [t('table'), ({ table, contract }) => html`<${Name}>${contract ?? html`<a href=${to(['table', table])}>${titleOfTable(table)}</a>`}<//>`, 'wrapped'],
+    [
+      t('table'),
+      ({ table, contract }) => html`<${Name}>${contract ?? html`<a href=${to(['table', table])}>${titleOfTable(table)}</a>`}<//>`,
+      'wrapped',
+    ],
     [t('state'), (table) => html`<${Condition} of=${table} nowMs=${nowMs} />`],
     [t('copy.cause'), (table) => (isInStep(table) ? '–' : causeText(table)), 'wrapped wide'],
     [t('copy.direction'), directionOf, 'wide'],

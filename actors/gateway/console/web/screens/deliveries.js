@@ -18,7 +18,8 @@ export const recipientOf = (x) => (x.account ? `${x.account}@${x.party}` : x.par
 export const isOpenDelivery = ({ state }) => state !== 'handed_over' && state !== 'superseded';
 
 export function DeliveryState({ of: { state, deadline_ms: deadline, late } }) {
-  if (isOpenDelivery({ state }) && Number(deadline) < now()) return html`<${Badge} tone="warn">${t('late.by', { time: duration(now() - deadline) })}<//>`;
+  if (isOpenDelivery({ state }) && Number(deadline) < now())
+    return html`<${Badge} tone="warn">${t('late.by', { time: duration(now() - deadline) })}<//>`;
   return html`<${Badge} tone=${state === 'handed_over' ? 'good' : 'plain'}>${t(late ? 'late.taken' : `delivery.${state}`)}<//>`;
 }
 
@@ -36,9 +37,7 @@ export async function loadInbox(after) {
 
 async function load(party, after) {
   const withInbox = !party || party === live.session.home;
-  const [lateness, tableOf, inbox] = await Promise.all([
-    get('/v1/lateness', { party }), loadTables(), withInbox && loadInbox(after),
-  ]);
+  const [lateness, tableOf, inbox] = await Promise.all([get('/v1/lateness', { party }), loadTables(), withInbox && loadInbox(after)]);
   const withKey = (x) => {
     const length = tableOf(x.table).key.length;
     const key = length > 1 ? x.row.split(',') : [x.row];
@@ -54,8 +53,11 @@ async function load(party, after) {
 }
 
 const recordOf = (x) => html`
-  ${x.key ? html`<a href=${x.href ?? toRecord(x.table, x.key)}><${Value} of=${keyText(x.declared, x.key)} /></a>`
-    : html`<${Withheld} icon="hidden">${t('value.hidden')}<//>`}
+  ${
+    x.key
+      ? html`<a href=${x.href ?? toRecord(x.table, x.key)}><${Value} of=${keyText(x.declared, x.key)} /></a>`
+      : html`<${Withheld} icon="hidden">${t('value.hidden')}<//>`
+  }
   <small><${Name}>${titleOf(x.declared)}<//></small>`;
 
 const sharedColumns = () => [
@@ -72,14 +74,19 @@ const confirmation = (x) => html`
 
 /** A delivery that is confirmed never comes again, so the account must be able to read all that is meant for it. */
 function confirmationOrCause(x) {
-  const undecrypted = Object.values(x.row ?? {}).find((value) => isUnreadable(value) && !['not_a_reader', 'masked'].includes(value.encrypted));
+  const undecrypted = Object.values(x.row ?? {}).find(
+    (value) => isUnreadable(value) && !['not_a_reader', 'masked'].includes(value.encrypted),
+  );
   return undecrypted ? html`<${Value} of=${undecrypted} />` : confirmation(x);
 }
 
 const Inbox = ({ rows, next }) => html`
   <${Card} title=${t('inbox')}>
-    ${rows.length ? html`<${Table} rows=${rows} columns=${[...sharedColumns(), [t('todo'), confirmationOrCause, 'buttons']]} />`
-      : html`<${Empty} icon=${next ? 'plain' : 'good'}>${t(next ? 'page.empty' : 'inbox.none')}<//>`}
+    ${
+      rows.length
+        ? html`<${Table} rows=${rows} columns=${[...sharedColumns(), [t('todo'), confirmationOrCause, 'buttons']]} />`
+        : html`<${Empty} icon=${next ? 'plain' : 'good'}>${t(next ? 'page.empty' : 'inbox.none')}<//>`
+    }
     <${Pager} name="after" next=${next} />
   <//>`;
 
@@ -95,13 +102,19 @@ const Partners = ({ rows }) => html`
 
 const Late = ({ rows, partners }) => html`
   <${Card} title=${t('late')}>
-    ${rows.length ? html`<${Table} rows=${rows} columns=${[[t('delivery.recipient'), recipientOf], ...sharedColumns()]} />`
-      : html`<${Empty}>${t(partners.every((x) => x.complete) ? 'late.none' : 'late.incomplete')}<//>`}
+    ${
+      rows.length
+        ? html`<${Table} rows=${rows} columns=${[[t('delivery.recipient'), recipientOf], ...sharedColumns()]} />`
+        : html`<${Empty}>${t(partners.every((x) => x.complete) ? 'late.none' : 'late.incomplete')}<//>`
+    }
     ${partners.reduce((sum, x) => sum + x.late, 0) > rows.length && html`<footer class="muted">${t('only_first', { n: rows.length })}</footer>`}
   <//>`;
 
 export function Deliveries({ query: { party, after } }) {
-  const loaded = useLoad(() => load(party, after), ({ inbox, late }) => [...(inbox.rows ?? []), ...late].map((x) => `${x.party} ${x.number}`));
+  const loaded = useLoad(
+    () => load(party, after),
+    ({ inbox, late }) => [...(inbox.rows ?? []), ...late].map((x) => `${x.party} ${x.number}`),
+  );
   return html`
     <${Page} title=${party ? t('deliveries.to', { party }) : t('deliveries')} about=${t('deliveries.about')}
       back=${party && ['#/deliveries', t('deliveries')]}>

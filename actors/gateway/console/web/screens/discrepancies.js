@@ -20,8 +20,10 @@ const ownSide = (x) => (x.to === live.session.home ? 'to' : 'from');
 const linesOf = (text = '') => text.split('\n').filter(Boolean);
 
 /** Translates the parts that `tally reconcile` has written, such as "name: another value". With `subject`, fields have their labels. */
-export const causeOf = (x, subject) => x.cause.replace(/(?<=^|; )(?:(\w+): )?([^:;]+)(?=;|$)/g, (part, field, cause) =>
-  (hasText(`cause.${cause}`) ? (field ? `${isolated(labelOf(subject, field))}: ` : '') + t(`cause.${cause}`, x) : part));
+export const causeOf = (x, subject) =>
+  x.cause.replace(/(?<=^|; )(?:(\w+): )?([^:;]+)(?=;|$)/g, (part, field, cause) =>
+    hasText(`cause.${cause}`) ? (field ? `${isolated(labelOf(subject, field))}: ` : '') + t(`cause.${cause}`, x) : part,
+  );
 
 function keyOf(subject, text) {
   const parts = keyParts(subject, text);
@@ -35,7 +37,8 @@ export function nextStep(x) {
 }
 
 /** Says that only the partner's review is missing, if so. */
-export const waitsText = (x) => !hasEnded(x) && x.agreed === ownSide(x) && t('discrepancy.waits', { party: ownSide(x) === 'to' ? x.from : x.to });
+export const waitsText = (x) =>
+  !hasEnded(x) && x.agreed === ownSide(x) && t('discrepancy.waits', { party: ownSide(x) === 'to' ? x.from : x.to });
 
 /** Those of the account's party, newest first, and the scheduled comparisons. */
 export async function loadDiscrepancies(ended = false) {
@@ -59,18 +62,29 @@ const Comparisons = ({ rows, tableOf }) => html`
     <${Table} rows=${rows} columns=${[
       [t('table'), (x) => html`<${Name}>${titleOf(tableOf(x.table))}<//><small>${x.name}, ${x.account}</small>`],
       [t('time'), (x) => time(x.started_ms)],
-      [t('result'), (x) => html`
+      [
+        t('result'),
+        (x) => html`
         <${Badge} tone=${{ equal: 'good', different: 'warn', failed: 'bad' }[x.result]}>${t(`comparison.${x.result}`, x)}<//>
-        <${Detail} text=${x.failure} />`, 'wrapped'],
+        <${Detail} text=${x.failure} />`,
+        'wrapped',
+      ],
     ]} />
   <//>`;
 
 export function Discrepancies({ parts: [tab] }) {
   const ended = tab === 'ended';
-  const loaded = useLoad(() => Promise.all([loadDiscrepancies(ended), loadTables()]), ([data]) => data.discrepancies.map((x) => x.id));
+  const loaded = useLoad(
+    () => Promise.all([loadDiscrepancies(ended), loadTables()]),
+    ([data]) => data.discrepancies.map((x) => x.id),
+  );
   const columns = (tableOf) => [
-    [t('discrepancy'), (x) => html`
-      <a href=${to(['discrepancy', x.id])}>${causeOf(x, tableOf(x.subject))}</a><small><${Name}>${titleOf(tableOf(x.subject))}<//></small>`, 'wrapped'],
+    [
+      t('discrepancy'),
+      (x) => html`
+      <a href=${to(['discrepancy', x.id])}>${causeOf(x, tableOf(x.subject))}</a><small><${Name}>${titleOf(tableOf(x.subject))}<//></small>`,
+      'wrapped',
+    ],
     [t('rows'), (x) => number(x.rows), 'number wide'],
     [t('discrepancy.from'), (x) => x.from, 'wide'],
     [t('discrepancy.to'), (x) => x.to, 'wide'],
@@ -79,11 +93,18 @@ export function Discrepancies({ parts: [tab] }) {
   ];
   return html`
     <${Page} title=${t('discrepancies')} about=${t('discrepancies.about')}>
-      <${Tabs} of=${[['#/discrepancies', t('discrepancies.current'), !ended], ['#/discrepancies/ended', t('discrepancies.ended'), ended]]} />
+      <${Tabs} of=${[
+        ['#/discrepancies', t('discrepancies.current'), !ended],
+        ['#/discrepancies/ended', t('discrepancies.ended'), ended],
+      ]} />
       <${Loaded} from=${loaded}>${([{ discrepancies, comparisons, complete }, tableOf]) => html`
         <${Card}>
-          ${discrepancies.length ? html`<${Table} rows=${discrepancies} columns=${columns(tableOf)} />` : html`
-            <${Empty} icon="good" hint=${t('discrepancies.hint')}>${t(ended ? 'discrepancies.none_ended' : 'discrepancies.none')}<//>`}
+          ${
+            discrepancies.length
+              ? html`<${Table} rows=${discrepancies} columns=${columns(tableOf)} />`
+              : html`
+            <${Empty} icon="good" hint=${t('discrepancies.hint')}>${t(ended ? 'discrepancies.none_ended' : 'discrepancies.none')}<//>`
+          }
           ${!complete && html`<${Line} href=${to(['table', table])}>${t('discrepancies.all')}<//>`}
         <//>
         ${comparisons.length > 0 && html`<${Comparisons} rows=${comparisons} tableOf=${tableOf} />`}`}
@@ -91,7 +112,8 @@ export function Discrepancies({ parts: [tab] }) {
     <//>`;
 }
 
-const Note = ({ set }) => html`<${TextInput} label=${t('note.optional')} param=${['reconciliation', 'answer', 'note']} onText=${(text) => set('note', text)} />`;
+const Note = ({ set }) =>
+  html`<${TextInput} label=${t('note.optional')} param=${['reconciliation', 'answer', 'note']} onText=${(text) => set('note', text)} />`;
 
 const OperationId = ({ set }) => html`
   <label>${t('operation.id')}<input required pattern="[0-9a-f]{32}" onInput=${(event) => set('operations', event.target.value)} /></label>`;
@@ -107,11 +129,13 @@ function Close({ of, siblings, subject, primary }) {
   const isChosen = (values, x) => values[x.id] ?? (x.answer === of.answer && x.note === of.note);
   const Form = ({ values, set }) => html`
     ${siblings.length > 0 && html`<p>${t('step.close.also')}</p>`}
-    ${siblings.map((x) => html`
+    ${siblings.map(
+      (x) => html`
       <label class="choice">
         <input type="checkbox" checked=${isChosen(values, x)} onChange=${(event) => set(x.id, event.target.checked)} />
         <span><${Name}>${causeOf(x, subject)}<//><small>${x.answer && t(`answer.${x.answer}`, x)} <${Name}>${x.note}<//></small></span>
-      </label>`)}
+      </label>`,
+    )}
     <${Note} set=${set} />`;
   return html`
     <${Action} primary=${primary} label=${t('step.close')} about=${t('step.close.about', of)} call="reconciliation.close" Form=${Form}
@@ -120,23 +144,27 @@ function Close({ of, siblings, subject, primary }) {
 
 function Steps({ of, stores, ...others }) {
   const Answer = ({ set }) => html`
-    ${answers.map((each) => html`
+    ${answers.map(
+      (each) => html`
       <label class="choice">
         <input type="radio" name="answer" value=${each} required onChange=${() => set('answer', each)} />${t(`answer.${each}`, of)}
-      </label>`)}
+      </label>`,
+    )}
     <${Note} set=${set} />`;
   const step = (name, Form) => html`
     <${Action} primary=${name === nextStep(of) && !stores.length} label=${t(`step.${name}`)} about=${t(`step.${name}.about`, of)}
       call="reconciliation.${name}" Form=${Form} args=${(values) => ({ id: of.id, ...values })} />`;
   const isAsked = ownSide(of) === 'to';
-  return !hasEnded(of) && [
-    !isAsked && step('withdraw', Note),
-    isAsked && of.owner !== live.session.account && step('take'),
-    of.state !== 'open' && step('link', OperationId),
-    isAsked && step('answer', Answer),
-    nextStep(of) === 'close' && html`<${Close} of=${of} primary=${!stores.length} ...${others} />`,
-    stores.length > 0 && html`<${Take} discrepancy=${of} table=${others.subject} stores=${stores} />`,
-  ];
+  return (
+    !hasEnded(of) && [
+      !isAsked && step('withdraw', Note),
+      isAsked && of.owner !== live.session.account && step('take'),
+      of.state !== 'open' && step('link', OperationId),
+      isAsked && step('answer', Answer),
+      nextStep(of) === 'close' && html`<${Close} of=${of} primary=${!stores.length} ...${others} />`,
+      stores.length > 0 && html`<${Take} discrepancy=${of} table=${others.subject} stores=${stores} />`,
+    ]
+  );
 }
 
 const factsOf = (x, subject) => [
@@ -149,16 +177,22 @@ const factsOf = (x, subject) => [
   x.answer && [t('step.answer'), t(`answer.${x.answer}`, x)],
   x.note && [t('note'), x.note],
   x.state !== 'open' && [t('discrepancy.agreed'), x[x.agreed] ?? t(`agreed.${x.agreed}`)],
-  ...linesOf(x.corrections).map((line) => [t('discrepancy.correction'), html`
-    <a href=${toOperation(...line.split(' '))}>${t('discrepancy.corrected_by', { account: line.split(' ')[1] })}<small><code>${line.split(' ')[0]}</code></small></a>`]),
+  ...linesOf(x.corrections).map((line) => [
+    t('discrepancy.correction'),
+    html`
+    <a href=${toOperation(...line.split(' '))}>${t('discrepancy.corrected_by', { account: line.split(' ')[1] })}<small><code>${line.split(' ')[0]}</code></small></a>`,
+  ]),
 ];
 
 /** One line for each field that differs. */
 function Differences({ discrepancy, subject, rows }) {
-  const fieldsIn = (row) => inOrder(subject, [...row.hidden, ...Object.keys({ ...row.attached, ...row.compared, ...row.current })])
-    .filter((name) => !subject.key.includes(name));
-  const lines = rows.flatMap((row) => (fieldsIn(row).length ? fieldsIn(row) : [''])
-    .map((field) => ({ ...row, attached: typedValues(subject, row.attached), field })));
+  const fieldsIn = (row) =>
+    inOrder(subject, [...row.hidden, ...Object.keys({ ...row.attached, ...row.compared, ...row.current })]).filter(
+      (name) => !subject.key.includes(name),
+    );
+  const lines = rows.flatMap((row) =>
+    (fieldsIn(row).length ? fieldsIn(row) : ['']).map((field) => ({ ...row, attached: typedValues(subject, row.attached), field })),
+  );
   const remark = (key) => html`<i class="muted">${t(`discrepancy.${key}`)}</i>`;
   const valueIn = (side) => (x) => {
     if (!x[side] || (side === 'attached' && discrepancy.cause === 'only on the chain')) return remark('no_row');
@@ -183,7 +217,7 @@ export function Discrepancy({ parts: [id], query: { after } }) {
   const loadPage = (options) => get(`/v1/discrepancies/${encodeURIComponent(id)}`, { after }, options);
   const loaded = useLoad(async () => {
     const [page, tableOf] = await Promise.all([loadPage(), loadTables()]);
-    return [page, tableOf, ...await Promise.all([loadSiblings(page.discrepancy), loadTaking(page, tableOf(page.discrepancy.subject))])];
+    return [page, tableOf, ...(await Promise.all([loadSiblings(page.discrepancy), loadTaking(page, tableOf(page.discrepancy.subject))]))];
   });
   const [rows, button] = useReveal(loaded.data?.[0].rows, async (options) => (await loadPage(options)).rows);
   const shown = loaded.data?.[0].discrepancy;
@@ -194,8 +228,11 @@ export function Discrepancy({ parts: [id], query: { after } }) {
         ${waitsText(discrepancy) && html`<p class="notice good">${waitsText(discrepancy)}</p>`}
         <${Card} title=${t('details')}><${Facts} of=${factsOf(discrepancy, tableOf(discrepancy.subject))} /><//>
         <${Card} title=${t('discrepancy.rows', { n: number(discrepancy.rows) })} actions=${button}>
-          ${rows.length ? html`<${Differences} discrepancy=${discrepancy} subject=${inForms(tableOf(discrepancy.subject), form)} rows=${rows} />`
-            : html`<${Empty}>${t('discrepancy.no_keys')}<//>`}
+          ${
+            rows.length
+              ? html`<${Differences} discrepancy=${discrepancy} subject=${inForms(tableOf(discrepancy.subject), form)} rows=${rows} />`
+              : html`<${Empty}>${t('discrepancy.no_keys')}<//>`
+          }
           <${Obstacles} table=${tableOf(discrepancy.subject)} obstacles=${obstacles} />
           ${form && html`<footer><${EarlierForm} of=${form} /></footer>`}
           <${Pager} name="after" next=${next} />

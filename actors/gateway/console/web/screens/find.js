@@ -10,16 +10,24 @@ import { html } from '../ui.js';
 
 function Tables() {
   const loaded = useLoad(() => Promise.all([get('/v1/contracts'), get('/v1/tables')]));
-  const cards = ([contracts, tables], builtin) => contracts.filter((x) => x.builtin === builtin).map((contract) => {
-    const own = tables.filter((x) => x.readable && contract.tables.includes(x.table));
-    return own.length > 0 && html`
+  const cards = ([contracts, tables], builtin) =>
+    contracts
+      .filter((x) => x.builtin === builtin)
+      .map((contract) => {
+        const own = tables.filter((x) => x.readable && contract.tables.includes(x.table));
+        return (
+          own.length > 0 &&
+          html`
       <${Card} title=${contract.contract} actions=${html`<a href=${to(['contract', contract.contract])}>${t('version', contract)}</a>`}>
-        ${own.map((x) => html`
+        ${own.map(
+          (x) => html`
           <${Line} href=${to(['table', x.table])} end=${html`<small>${t('rows.count', { n: x.records })}</small>`}>
             <${Name}>${titleOf(x, x.table.split('.')[1])}<//>
-          <//>`)}
-      <//>`;
-  });
+          <//>`,
+        )}
+      <//>`
+        );
+      });
   return html`
     <${Page} title=${t('find')} about=${t('find.about')}>
       <${Loaded} from=${loaded}>${(data) => html`
@@ -32,8 +40,13 @@ function Tables() {
 /** Begins with the field that has the searched value. */
 function preview(table, row, q) {
   const names = inOrder(table, Object.keys(row)).filter((name) => !table.key.includes(name));
-  return names.sort((a, b) => (row[b] === q) - (row[a] === q)).slice(0, 6).map((name, i) => html`
-    ${i > 0 && ' · '}<${Label} owner=${table} name=${name} /> <span class="shown"><${Name}>${textOf(table, name, row[name]).slice(0, 80)}<//></span>`);
+  return names
+    .sort((a, b) => (row[b] === q) - (row[a] === q))
+    .slice(0, 6)
+    .map(
+      (name, i) => html`
+    ${i > 0 && ' · '}<${Label} owner=${table} name=${name} /> <span class="shown"><${Name}>${textOf(table, name, row[name]).slice(0, 80)}<//></span>`,
+    );
 }
 
 // A line for each kind of result.
@@ -56,7 +69,10 @@ async function search(q) {
 }
 
 function Results({ q }) {
-  const loaded = useLoad(() => Promise.all([search(q), loadTables()]), ([found]) => found.rows.map((x) => toRecord(x.table, x.key)));
+  const loaded = useLoad(
+    () => Promise.all([search(q), loadTables()]),
+    ([found]) => found.rows.map((x) => toRecord(x.table, x.key)),
+  );
   return html`
     <${Page} title=${t('find.results', { q })} back=${['#/find', t('tables')]}>
       <${Loaded} from=${loaded}>${([found, tableOf]) => {

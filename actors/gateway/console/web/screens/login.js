@@ -13,7 +13,12 @@ function Box({ title = t('login.title'), notice, failure, submit, children }) {
     event.preventDefault();
     if (busy) return;
     setState({ busy: true });
-    setState({ error: await submit(Object.fromEntries(new FormData(event.target))).then(() => null, (thrown) => thrown) });
+    setState({
+      error: await submit(Object.fromEntries(new FormData(event.target))).then(
+        () => null,
+        (thrown) => thrown,
+      ),
+    });
   }
   return html`
     <main class="login">
@@ -35,7 +40,9 @@ const CodeInput = () => html`<${Input} name="code" inputmode="numeric" maxlength
 export function Login({ notice, failure, logInWithToken, enter }) {
   const [usesToken, setUsesToken] = useState(false);
   const [usesPassword, setUsesPassword] = useState(false);
-  const other = loginState.tokens && html`<button type="button" class="quiet" onClick=${() => setUsesToken(!usesToken)}>${t(`login.other.${usesToken}`)}</button>`;
+  const other =
+    loginState.tokens &&
+    html`<button type="button" class="quiet" onClick=${() => setUsesToken(!usesToken)}>${t(`login.other.${usesToken}`)}</button>`;
   if (usesToken)
     return html`
       <${Box} key="token" notice=${notice} submit=${({ token }) => logInWithToken(token.trim())}>
@@ -79,7 +86,9 @@ export function Invitation({ secret, former, enter }) {
     await enter();
   }
   if (failure) return html`<${Box} failure=${failure} submit=${enter}><button>${t('invitation.leave')}</button><//>`;
-  return account && html`
+  return (
+    account &&
+    html`
     <${Box} title=${t('invitation.title')} notice=${former && 'invitation.replaces'} submit=${submit}>
       <${Input} name="account" autocomplete="username" readonly value=${account} />
       <${Input} name="password" type="password" autocomplete="new-password" hint=${t('invitation.password')} />
@@ -90,7 +99,8 @@ export function Invitation({ secret, former, enter }) {
       </div>
       <${CodeInput} />
       <button class="primary">${t('invitation.accept')}</button>
-    <//>`;
+    <//>`
+  );
 }
 
 /** For a link that is opened during a session. */

@@ -17,7 +17,12 @@ const countOf = (x) => t('votes.of', { n: x.votes.length, needed: x.mesh.quorum 
 
 export const awaitsVote = ({ mesh, votes }) =>
   live.session.admin && isVoter(mesh, live.session.home) && !votes.some((x) => x.node === live.session.home);
-export const membershipTask = (x) => ({ href: hrefOf(x), icon: 'admin', text: t('task.vote', { title: titleOf(x) }), note: supportersOf(x) });
+export const membershipTask = (x) => ({
+  href: hrefOf(x),
+  icon: 'admin',
+  text: t('task.vote', { title: titleOf(x) }),
+  note: supportersOf(x),
+});
 export const membershipLine = (x) => html`
   <${Line} href=${hrefOf(x)} note=${supportersOf(x)} end=${html`<${Badge} tone="warn">${countOf(x)}<//>`}>${titleOf(x)}<//>`;
 
@@ -34,7 +39,11 @@ export async function loadMembershipProposals() {
 async function argumentsOf({ action, subject, arguments_digest, votes }) {
   for (const { node } of votes) {
     const [vote] = (await get(`${rowPath('mesh.node_votes', [action, subject, node])}/history`, { limit: 1 })).changes;
-    const { vote_arguments: known } = await get(`/v1/operations/${vote.operation}/trace`, { author: vote.author, height: vote.height, calls: true });
+    const { vote_arguments: known } = await get(`/v1/operations/${vote.operation}/trace`, {
+      author: vote.author,
+      height: vote.height,
+      calls: true,
+    });
     if (known?.[arguments_digest]) return known[arguments_digest];
   }
 }
@@ -51,10 +60,17 @@ async function loadMembershipProposal(id) {
   const found = (await loadMembershipProposals()).find((x) => x.id === id);
   if (!found) return {};
   const [{ parties, changes }, keys] = await Promise.all([
-    get('/v1/parties', { list: found.subject }), found.action === 'remove_node' && get('/v1/encryption').catch(() => null),
+    get('/v1/parties', { list: found.subject }),
+    found.action === 'remove_node' && get('/v1/encryption').catch(() => null),
   ]);
   const given = found.action === 'set_parties' ? changes[0] : await argumentsOf(found);
-  return { ...found, given, keys, parties, fingerprint: found.action === 'add_node' && given && crypto.subtle && await fingerprintOf(given) };
+  return {
+    ...found,
+    given,
+    keys,
+    parties,
+    fingerprint: found.action === 'add_node' && given && crypto.subtle && (await fingerprintOf(given)),
+  };
 }
 
 /** The key of a text that says why `tally node` would not vote now. */
@@ -125,30 +141,39 @@ function OwnVote({ of: x }) {
   const isConfirmed = (values) => !isNew || digits(values) === x.fingerprint;
   const Form = ({ values, set }) => html`
     <${Change} of=${x} />
-    ${isNew && html`
+    ${
+      isNew &&
+      html`
       <label>${t('membership.fingerprint', x)}
         <input name="fingerprint" autocomplete="off" onInput=${(event) => set('fingerprint', event.target.value)} />
         ${digits(values).length >= 32 && !isConfirmed(values) && html`<small class="fault" role="alert">${t('membership.fingerprint.other')}</small>`}
-      </label>`}`;
+      </label>`
+    }`;
   // A vote counts only with votes that have the same arguments.
-  return x.given && html`
+  return (
+    x.given &&
+    html`
     <div class="actions">
       <${Action} primary label=${t('vote.approve')} call="mesh.${x.action}" signed=${isGuest()} args=${(values) => (isConfirmed(values) ? x.given : null)}
         about=${t('membership.approve.about', { node: live.session.home, title: titleOf(x) })} Form=${Form} />
     </div>
-    ${isNew && html`<p class="muted">${withCode(t('membership.welcome', x))}</p>`}`;
+    ${isNew && html`<p class="muted">${withCode(t('membership.welcome', x))}</p>`}`
+  );
 }
 
 export function MembershipProposal({ parts: [action, subject, arguments_digest] }) {
   const loaded = useLoad(() => loadMembershipProposal(hrefOf({ action, subject, arguments_digest })));
   return html`
     <${Page} title=${loaded.data?.id ? titleOf(loaded.data) : t('proposal')} back=${['#/proposals', t('proposals')]}>
-      <${Loaded} from=${loaded}>${(x) => (!x.id ? html`<${Card}><${Empty} hint=${t('membership.ended.hint')}>${t('membership.ended')}<//><//>` : html`
+      <${Loaded} from=${loaded}>${(x) =>
+        !x.id
+          ? html`<${Card}><${Empty} hint=${t('membership.ended.hint')}>${t('membership.ended')}<//><//>`
+          : html`
         <${Card} title=${t('effect')}><div class="change"><${Change} of=${x} /></div><//>
         <${Card} title=${t('votes')} actions=${html`<${Badge} tone="warn">${countOf(x)}<//>`}>
           <${Facts} of=${x.votes.map((vote) => [html`<${Name}>${vote.node}<//>`, t('membership.until', { time: time(Number(vote.time_ms) + x.mesh.vote_lifetime_ms) })])} />
           ${awaitsVote(x) && html`<div class="change commands"><${OwnVote} of=${x} /><p class="muted">${t('membership.against')}</p></div>`}
-        <//>`)}
+        <//>`}
       <//>
     <//>`;
 }

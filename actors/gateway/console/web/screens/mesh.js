@@ -19,7 +19,10 @@ const partiesPauseMs = 5000;
 
 const useParties = () => useLoad(() => get('/v1/parties'), undefined, partiesPauseMs);
 
-const State = ({ of }) => (live.stale ? html`<${Unknown} />` : html`<${Badge} tone=${toneOf(of)}>${t(of.state === 'ok' && !of.voter ? 'state.observer' : `state.${of.state}`)}<//>`);
+const State = ({ of }) =>
+  live.stale
+    ? html`<${Unknown} />`
+    : html`<${Badge} tone=${toneOf(of)}>${t(of.state === 'ok' && !of.voter ? 'state.observer' : `state.${of.state}`)}<//>`;
 const lagOf = ({ lag }) => (lag === undefined || live.stale ? html`<${Unknown} />` : lag ? t('lag.blocks', { n: lag }) : t('lag.none'));
 
 function linkOf(node, mesh) {
@@ -41,19 +44,29 @@ const Upgrade = ({ of: { mesh_version, upgrade } }) => html`
   <${Card} title=${t('upgrade', { ...upgrade, mesh_version })}>
     <div class="change">
       ${upgrade.decided && html`<p>${t('upgrade.decided')}</p>`}
-      ${upgrade.waits_for.length > 0
-        ? html`<p>${t('upgrade.waits', { ...upgrade, nodes: list(upgrade.waits_for) })}</p>`
-        : !upgrade.decided && html`<p>${withCode(t('upgrade.ready', upgrade))}</p>`}
+      ${
+        upgrade.waits_for.length > 0
+          ? html`<p>${t('upgrade.waits', { ...upgrade, nodes: list(upgrade.waits_for) })}</p>`
+          : !upgrade.decided && html`<p>${withCode(t('upgrade.ready', upgrade))}</p>`
+      }
     </div>
   <//>`;
 
-const MeshFindings = ({ title, of }) => of.length > 0 && html`
+const MeshFindings = ({ title, of }) =>
+  of.length > 0 &&
+  html`
   <${Card} title=${title}>${of.map((x) => html`<div class="change"><b>${x.what}</b><p>${x.advice}</p></div>`)}<//>`;
 
 /** A node that bootstraps cannot list the parties, but it knows the nodes. */
 function NodesOnly({ links }) {
-  const nodes = useLoad(async () => (await get('/v1/nodes')).nodes.filter(({ state }) => state)
-    .map(({ node, tier, display_name }) => ({ party: node, tier, display_name, state: 'active' })), undefined, partiesPauseMs);
+  const nodes = useLoad(
+    async () =>
+      (await get('/v1/nodes')).nodes
+        .filter(({ state }) => state)
+        .map(({ node, tier, display_name }) => ({ party: node, tier, display_name, state: 'active' })),
+    undefined,
+    partiesPauseMs,
+  );
   return html`<${Loaded} from=${nodes}>${(parties) => html`<${Picture} parties=${parties} links=${links} isPartial />`}<//>`;
 }
 
@@ -66,15 +79,21 @@ export function Mesh() {
     <${Page} title=${t('mesh')} actions=${html`<span class="muted">${t('mesh.about', session)}</span><a class="button" href="#/proposals">${t('proposals')}</a>`}>
       <${Verdict} withAdvice=${!dense} />
       ${mesh && (parties.data ? html`<${Picture} parties=${parties.data.parties} links=${links} />` : parties.error && html`<${NodesOnly} links=${links} />`)}
-      ${mesh && !dense && html`
+      ${
+        mesh &&
+        !dense &&
+        html`
         <div class="tiles">
-          ${sickFirst(mesh.nodes).map((node) => html`
+          ${sickFirst(mesh.nodes).map(
+            (node) => html`
             <a key=${node.node} class="card tile ${toneOf(node)}" href=${to(['partner', node.node])}>
               <div class="name"><b title=${node.node}>${node.node}</b><${State} of=${node} /></div>
               <${DisplayName} text=${node.display_name} />
               <${Facts} of=${factsOf(node, mesh)} />
-            </a>`)}
-        </div>`}
+            </a>`,
+          )}
+        </div>`
+      }
       ${mesh?.upgrade && html`<${Upgrade} of=${mesh} />`}
       <${MeshFindings} title=${t('keys')} of=${keyFindings(why)} />
       <${MeshFindings} title=${t('open_erasures')} of=${erasureFindings(why)} />
@@ -82,8 +101,11 @@ export function Mesh() {
       <${Links} from=${links} />
       <${Load} />
       <${Usage} />
-      ${mesh?.height > 0 && html`
-        <p class="muted">${t('block.last')} <${BlockLink} height=${mesh.height} />${mesh.last_block_ms > 0 && ` · ${time(mesh.last_block_ms)}`}</p>`}
+      ${
+        mesh?.height > 0 &&
+        html`
+        <p class="muted">${t('block.last')} <${BlockLink} height=${mesh.height} />${mesh.last_block_ms > 0 && ` · ${time(mesh.last_block_ms)}`}</p>`
+      }
     <//>`;
 }
 
@@ -94,13 +116,16 @@ function Findings({ name, node }) {
   const titleOfTable = useTableTitles();
   const troubled = copies.current?.copies.filter((copy) => !isInStep(copy) && [copy.party, copy.node].includes(name));
   const isWell = findings.length === 0 && troubled?.length === 0;
-  return (node || !isWell) && html`
+  return (
+    (node || !isWell) &&
+    html`
     <${Card} title=${t('partner.findings')}>
       ${isWell && html`<${Empty} icon="good">${t('partner.well')}<//>`}
       ${findings.map((x) => html`<div class="change"><b>${x.what}</b><p>${x.advice}</p><${Detail} text=${x.reason} /></div>`)}
       ${troubled?.map((copy) => html`<${CopyLine} copy=${copy} nowMs=${copies.current.now_ms} titleOfTable=${titleOfTable} />`)}
       ${!troubled && html`<div class="padded"><${NoCurrentCopies} from=${copies} /></div>`}
-    <//>`;
+    <//>`
+  );
 }
 
 // The state of a node does not wait for the parties, because a node that bootstraps cannot list them.
@@ -117,20 +142,28 @@ export function Partner({ parts: [name] }) {
       actions=${isOwn && (node || party) && html`<${SetDisplayName} present=${displayName} />`}>
       ${isOwn && html`<${MustSign} />`}
       ${(node || party) && html`<${Findings} name=${name} node=${node} />`}
-      ${(node || party) && html`
+      ${
+        (node || party) &&
+        html`
         <div class="halves">
-          ${node && html`
+          ${
+            node &&
+            html`
             <${Card} title=${t('mesh.about', mesh)}>
               <${Facts} of=${[[t('state'), html`<${State} of=${node} />`], ...factsOf(node, mesh)]} />
-            <//>`}
+            <//>`
+          }
           ${party && (party.host || !node) && html`<${PartyFacts} of=${party} />`}
           <${Card} title=${t('partner.business')}>
             ${party?.state !== 'left' && html`<${Line} href=${to(['deliveries'], { party: name })}>${t('late')}<//>`}
             <${Line} href=${to(['statements'], { party: name })}>${t('statements')}<//>
             <${Line} href=${to(['table', 'mesh.accounts'], { 'party.eq': name })}>${t('accounts')}<//>
           <//>
-        </div>`}
-      <${Loaded} from=${parties}>${(all) => (party ? html`<${HostedParties} parties=${presentIn(all).filter((x) => x.host === name)} />`
-        : !node && html`<${Empty}>${t('partner.unknown')}<//>`)}<//>
+        </div>`
+      }
+      <${Loaded} from=${parties}>${(all) =>
+        party
+          ? html`<${HostedParties} parties=${presentIn(all).filter((x) => x.host === name)} />`
+          : !node && html`<${Empty}>${t('partner.unknown')}<//>`}<//>
     <//>`;
 }

@@ -28,7 +28,13 @@ async function ownStatements() {
 
 async function load() {
   const [lateness, accounts, { discrepancies, complete }, own, inbox, voting, tableOf, syncing] = await Promise.all([
-    get('/v1/lateness'), rowsOf('settlement.accounts'), loadDiscrepancies(), ownStatements(), loadInbox(), loadVotingTasks(), loadTables(),
+    get('/v1/lateness'),
+    rowsOf('settlement.accounts'),
+    loadDiscrepancies(),
+    ownStatements(),
+    loadInbox(),
+    loadVotingTasks(),
+    loadTables(),
     loadSyncTasks(),
   ]);
   return { partners: lateness.parties, accounts, discrepancies, ...own, inbox, voting, syncing, complete, tableOf };
@@ -37,11 +43,15 @@ async function load() {
 function tasksIn({ discrepancies, statements, inbox, voting, syncing, tableOf }) {
   if (isReadOnly()) return [];
   const ofDiscrepancy = (x) => ({
-    href: to(['discrepancy', x.id]), icon: 'discrepancies', note: causeOf(x, tableOf(x.subject)),
+    href: to(['discrepancy', x.id]),
+    icon: 'discrepancies',
+    note: causeOf(x, tableOf(x.subject)),
     text: t(`task.${nextStep(x)}`, { ...x, subject: isolated(titleOf(tableOf(x.subject))) }),
   });
   const ofStatement = (x) => ({
-    href: toStatement(x), icon: 'statements', note: netText(x),
+    href: toStatement(x),
+    icon: 'statements',
+    note: netText(x),
     text: t(mustConfirm(x) ? 'task.confirm' : 'task.dispute', { period: x.period, partner: partnerIn(x) }),
   });
   const text = inbox.rows.length ? t('task.deliveries', { n: atLeast(inbox.rows.length, !inbox.next) }) : inbox.next && t('task.inbox');
@@ -60,9 +70,14 @@ function Summary({ title, all, lines, empty, note, complete = true }) {
   return html`
     <${Card} title=${title} actions=${all ? html`<a href=${all}>${t('details')}</a>` : lines.length > 0 && html`<${Badge}>${lines.length}<//>`}>
       ${lines.length ? lines.slice(0, mostLines) : html`<${Empty} icon="good">${empty}<//>`}
-      ${expanded ? rest : rest.length > 0 && html`
+      ${
+        expanded
+          ? rest
+          : rest.length > 0 &&
+            html`
         <footer class="unprinted"><button class="quiet" onClick=${() => setExpanded(true)}>${t('more', { n: rest.length })}</button></footer>
-        <div class="printed">${rest}</div>`}
+        <div class="printed">${rest}</div>`
+      }
       ${!complete && html`<footer class="muted">${t('only_first', { n: lines.length })}</footer>`}
       ${note && html`<footer class="muted">${note}</footer>`}
     <//>`;
@@ -73,11 +88,13 @@ const taskLine = (x) => html`
 
 function Late({ partners }) {
   const late = partners.filter((each) => each.late > 0 || !each.complete).sort((a, b) => b.late - a.late);
-  const lines = late.map((x) => html`
+  const lines = late.map(
+    (x) => html`
     <${Line} href=${to(['deliveries'], { party: x.party })} note=${t(x.late ? 'late.longest' : 'late.unchecked', { time: duration(x.max_delay_ms) })}
       end=${html`<${Bar} share=${x.late && x.late / late[0].late} tone="warn" /><b class="amount">${t('late.count', { n: atLeast(x.late, x.complete) })}</b>`}>
       ${x.party}
-    <//>`);
+    <//>`,
+  );
   return html`<${Summary} title=${t('late')} all="#/deliveries" lines=${lines} empty=${t('late.none')} />`;
 }
 
@@ -87,12 +104,14 @@ function Owed({ accounts, hasAll }) {
     .filter((x) => x.size > 0n)
     .sort((a, b) => b.own - a.own || Number(b.size - a.size));
   const largest = (currency) => Math.max(...all.filter((x) => x.currency === currency).map((x) => Number(x.size)));
-  const lines = all.map((x) => html`
+  const lines = all.map(
+    (x) => html`
     <${Line} href=${to(['statements'], { party: x.party })} end=${html`
       <${Bar} share=${Number(x.size) / largest(x.currency)} tone=${x.owes ? 'plain' : 'good'} />
       <b class="amount">${money(x.size, x.currency)}</b>`}>
       ${x.own ? html`<b>${t(x.owes ? 'owed.we_owe' : 'owed.we_get', x)}</b>` : t(x.owes ? 'owed.owes' : 'owed.gets', x)}
-    <//>`);
+    <//>`,
+  );
   return html`<${Summary} title=${t('owed')} all="#/statements" lines=${lines} empty=${t(hasAll ? 'owed.none' : 'owed.we_none')}
     note=${!hasAll && t('books.own', { party: live.session.home })} />`;
 }
@@ -109,9 +128,11 @@ const discrepancyLine = (x, subject) => html`
 
 export function Overview() {
   // The figures stay live while new tasks wait to be shown.
-  const loaded = useLoad(load, (data) => [...new Set([
-    ...tasksIn(data).map((x) => x.href), ...data.discrepancies.map((x) => to(['discrepancy', x.id])),
-  ])], pauseMs);
+  const loaded = useLoad(
+    load,
+    (data) => [...new Set([...tasksIn(data).map((x) => x.href), ...data.discrepancies.map((x) => to(['discrepancy', x.id]))])],
+    pauseMs,
+  );
   return html`
     <${Page} title=${t('overview')} actions=${html`<${PrintButton} />`}>
       <${AsOf} />

@@ -13,16 +13,21 @@ const linkTo = (name, title) => html`<a href=${to(['partner', name])} title=${ti
 export function HostedParties({ parties }) {
   const hosted = parties.filter((x) => x.host);
   const byHost = [...Map.groupBy(hosted, (x) => x.host)].sort(([a], [b]) => a.localeCompare(b, 'en', { numeric: true }));
-  return hosted.length > 0 && html`
+  return (
+    hosted.length > 0 &&
+    html`
     <${Card} title=${t('parties.hosted')} actions=${html`<${Badge}>${number(hosted.length)}<//>`}>
       <div class="hosts">
-        ${byHost.map(([host, own]) => html`
+        ${byHost.map(
+          ([host, own]) => html`
           <div key=${host}>
             <p><b translate=${false}>${host}</b> ${own.some((x) => x.state === 'suspended') && html`<${PartyState} of=${{ state: 'suspended' }} />`}</p>
             <p class="names">${own.map((x) => linkTo(x.party, x.display_name))}</p>
-          </div>`)}
+          </div>`,
+        )}
       </div>
-    <//>`;
+    <//>`
+  );
 }
 
 export const PartyFacts = ({ of: x }) => html`
@@ -38,13 +43,17 @@ export const PartyFacts = ({ of: x }) => html`
   <//>`;
 
 /** `changes`, `quorum` and `complete` are those of /v1/parties. */
-export const OpenLists = ({ changes, quorum, complete }) => changes.length > 0 && html`
+export const OpenLists = ({ changes, quorum, complete }) =>
+  changes.length > 0 &&
+  html`
   <${Card} title=${t('parties.open')}>
-    ${changes.map((x) => html`
+    ${changes.map(
+      (x) => html`
       <${Line} href=${to(['membership', 'set_parties', x.list])} note=${html`<${Name}>${x.parties.map((entry) => entry.name).join(', ')}<//>`}
         end=${html`<${Badge} tone="warn">${t('votes.of', { n: x.votes.length, needed: quorum })}<//>`}>
         ${t('parties.change', { n: x.parties.length })}
-      <//>`)}
+      <//>`,
+    )}
     <footer class="muted">${!complete && t('only_first', { n: changes.length })} ${withCode(t('parties.vote'))}</footer>
   <//>`;
 
@@ -60,7 +69,10 @@ export function ListEntries({ entries, parties }) {
   return html`
     <${Table} rows=${entries} columns=${[
       [t('party'), (x) => html`<${Name}>${x.name}<//>`],
-      [t('effect'), (x) => html`<${Badge} tone=${x.leave ? 'bad' : present.has(x.name) ? 'warn' : 'good'}>${t(`party.entry.${kindOf(x)}`)}<//>`],
+      [
+        t('effect'),
+        (x) => html`<${Badge} tone=${x.leave ? 'bad' : present.has(x.name) ? 'warn' : 'good'}>${t(`party.entry.${kindOf(x)}`)}<//>`,
+      ],
       [t('membership.tier'), changed('tier')],
       [t('party.host'), changed('host')],
       ...(entries.some((x) => x.key) ? [[t('account.key'), changed('key'), 'wrapped']] : []),

@@ -17,7 +17,10 @@ function factsOf(proof) {
     height: Number(path.match(/^index (\d+)$/m)[1]) + 1,
     chain: origin.split('/')[1],
     epoch: Number(epoch.split(' ')[1]),
-    signers: signatures.trim().split('\n').map((line) => line.split(' ')[1]),
+    signers: signatures
+      .trim()
+      .split('\n')
+      .map((line) => line.split(' ')[1]),
   };
 }
 
@@ -35,9 +38,10 @@ async function load(name, key) {
 const named = (label, name) => html`<${Name}>${label}<//> ${label !== name && html`<code>${name}</code>`}`;
 
 function Row({ table, row }) {
-  const value = (name) => (isEncrypted(table.fields[name])
-    ? html`<${Withheld} icon="encrypted">${t('proof.encrypted')}<//>`
-    : html`<${FieldValue} table=${table} name=${name} row=${row} />`);
+  const value = (name) =>
+    isEncrypted(table.fields[name])
+      ? html`<${Withheld} icon="encrypted">${t('proof.encrypted')}<//>`
+      : html`<${FieldValue} table=${table} name=${name} row=${row} />`;
   const label = (name) => named(labelOf(table, name), name);
   return html`<${Card} title=${t('proof.values')}><${Facts} of=${inOrder(table, Object.keys(row)).map((name) => [label(name), value(name)])} /><//>`;
 }
@@ -57,7 +61,10 @@ const Sheet = ({ table, rowKey, change, chain, epoch, signers, madeMs }) => html
   <//>
   ${change.after && html`<${Row} table=${table} row=${change.after} />`}
   <${Card} title=${t('proof.signers')}>
-    <${Facts} of=${[[t('proof.voters', { epoch }), html`<${Name}>${list(signers)}<//>`], [t('chain'), html`<code>${chain}</code>`]]} />
+    <${Facts} of=${[
+      [t('proof.voters', { epoch }), html`<${Name}>${list(signers)}<//>`],
+      [t('chain'), html`<code>${chain}</code>`],
+    ]} />
   <//>
   <${Card} title=${t('proof.verify')}>
     <div class="padded commands">
@@ -73,7 +80,9 @@ const Sheet = ({ table, rowKey, change, chain, epoch, signers, madeMs }) => html
 export function ProofPage({ parts: [name, ...key] }) {
   const { data, busy, error, start, retry } = useQuery();
   useLayoutEffect(() => void start(() => load(name, key)), []);
-  const actions = data && html`
+  const actions =
+    data &&
+    html`
     <button onClick=${() => saveProof(data.proof, name, key)}>${t('proof.download')}</button>
     <${PrintButton} />`;
   return html`

@@ -21,14 +21,19 @@ const hasExpired = (x) => ['verifying', 'voting'].includes(x.state) && now() > N
 const isOpen = (x) => ['verifying', 'voting'].includes(x.state) && !hasExpired(x);
 export const hasEnded = (x) => hasExpired(x) || (x.state in tones && !runsSteps(x.progress));
 const titleOf = (x) => t(`proposal.kind.${x.kind}`, x);
-const State = ({ of }) => (hasExpired(of) ? html`<${Badge}>${t('proposal.expired')}<//>`
-  : html`<${Badge} tone=${tones[of.state] ?? 'warn'}>${t(`proposal.state.${of.state}`)}<//>`);
+const State = ({ of }) =>
+  hasExpired(of)
+    ? html`<${Badge}>${t('proposal.expired')}<//>`
+    : html`<${Badge} tone=${tones[of.state] ?? 'warn'}>${t(`proposal.state.${of.state}`)}<//>`;
 const ownVote = (votes) => votes.find((x) => x.node === live.session.home);
-export const Vote = ({ of }) => (of ? html`<${Badge} tone=${of.approve ? 'good' : 'bad'}>${t(`proposal.vote.${of.approve}`)}<//>`
-  : html`<span class="muted">${t('proposal.vote.none')}</span>`);
+export const Vote = ({ of }) =>
+  of
+    ? html`<${Badge} tone=${of.approve ? 'good' : 'bad'}>${t(`proposal.vote.${of.approve}`)}<//>`
+    : html`<span class="muted">${t('proposal.vote.none')}</span>`;
 
-const rulesFor = (rules, contract) => rules.find((x) => x.contract === contract) ?? rules.find((x) => x.contract === '*')
-  ?? { propose: 'admins', approve: 'admins', approvals: '0', verdicts: '0' };
+const rulesFor = (rules, contract) =>
+  rules.find((x) => x.contract === contract) ??
+  rules.find((x) => x.contract === '*') ?? { propose: 'admins', approve: 'admins', approvals: '0', verdicts: '0' };
 
 /** As is_named in contracts/execution/builtin_rows.cpp. */
 function mayVote(rule, mesh) {
@@ -39,21 +44,34 @@ function mayVote(rule, mesh) {
 
 /** What waits for the vote of this account. Each task is a function, because the language can change. */
 export async function loadVotingTasks() {
-  const [voting, onNodes] = await Promise.all([rowsOf('mesh.proposals', { state: 'voting' }), mayOperateNode() ? loadMembershipProposals() : []]);
+  const [voting, onNodes] = await Promise.all([
+    rowsOf('mesh.proposals', { state: 'voting' }),
+    mayOperateNode() ? loadMembershipProposals() : [],
+  ]);
   const tasks = onNodes.filter(awaitsVote).map((x) => () => membershipTask(x));
   const open = voting.filter(isOpen);
   if (open.length === 0) return tasks;
   const [rules, mesh] = await Promise.all([rowsOf('mesh.rules'), get('/v1/nodes')]);
   const allowed = open.filter((x) => mayVote(rulesFor(rules, x.contract), mesh));
   const votes = await Promise.all(allowed.map((x) => rowsOf('mesh.approvals', { proposal: x.id })));
-  return tasks.concat(allowed.filter((_, i) => !ownVote(votes[i])).map((x) => () => ({
-    href: to(['proposal', x.id]), icon: 'admin', text: t('task.vote', { title: titleOf(x) }), note: x.proposer,
-  })));
+  return tasks.concat(
+    allowed
+      .filter((_, i) => !ownVote(votes[i]))
+      .map((x) => () => ({
+        href: to(['proposal', x.id]),
+        icon: 'admin',
+        text: t('task.vote', { title: titleOf(x) }),
+        note: x.proposer,
+      })),
+  );
 }
 
 /** Of the nodes that report this figure, or 0. A faulty node can report any number. */
 function median(verdicts, field) {
-  const all = verdicts.map((x) => Number(x[field])).filter((x) => x > 0).sort((a, b) => a - b);
+  const all = verdicts
+    .map((x) => Number(x[field]))
+    .filter((x) => x > 0)
+    .sort((a, b) => a - b);
   return all[all.length >> 1] ?? 0;
 }
 
@@ -61,7 +79,8 @@ function median(verdicts, field) {
 export async function loadProposals(query) {
   const [proposals, changes] = await Promise.all([rowsOf('mesh.proposals', query), rowsOf('mesh.progress')]);
   const progress = new Map(changes.map((x) => [x.proposal, x]));
-  return proposals.map((x) => ({ ...x, progress: progress.get(x.id) }))
+  return proposals
+    .map((x) => ({ ...x, progress: progress.get(x.id) }))
     .sort((a, b) => hasEnded(a) - hasEnded(b) || b.height - a.height || b.position - a.position);
 }
 
@@ -72,7 +91,14 @@ export const proposalLine = (proposal) => html`
   <//>`;
 
 export function Proposals() {
-  const loaded = useLoad(() => Promise.all([loadMembershipProposals(), loadProposals()]), (lists) => lists.flat().slice(0, maxLines).map((x) => x.id));
+  const loaded = useLoad(
+    () => Promise.all([loadMembershipProposals(), loadProposals()]),
+    (lists) =>
+      lists
+        .flat()
+        .slice(0, maxLines)
+        .map((x) => x.id),
+  );
   return html`
     <${AdminPage} tab="proposals">
       <${Loaded} from=${loaded}>${([onNodes, all]) => html`
@@ -90,13 +116,26 @@ export function Proposals() {
 async function loadProposal(id, cache) {
   const { row } = await get(rowPath('mesh.proposals', [id]));
   const [rules, mesh, parties, verdicts, votes, [progress], misfits] = await Promise.all([
-    rowsOf('mesh.rules'), get('/v1/nodes'), loadParties(),
+    rowsOf('mesh.rules'),
+    get('/v1/nodes'),
+    loadParties(),
     ...['verdicts', 'approvals', 'progress'].map((table) => rowsOf(`mesh.${table}`, { proposal: id })),
     rowsOf('mesh.misfits', { proposal: id }, maxLines),
   ]);
   if (row.digest) cache.sources ??= await compareSources(row);
   // The fields `approvals` and `verdicts` of the row are those of proposed rules.
-  return { ...row, proposed: row, rule: rulesFor(rules, row.contract), mesh, parties, sources: cache.sources, verdicts, votes, progress, misfits };
+  return {
+    ...row,
+    proposed: row,
+    rule: rulesFor(rules, row.contract),
+    mesh,
+    parties,
+    sources: cache.sources,
+    verdicts,
+    votes,
+    progress,
+    misfits,
+  };
 }
 
 const Cause = ({ code, detail }) => html`${hasText(`code.${code}`) && t(`code.${code}`)} <${Detail} text=${[code, detail].join(' ')} />`;
@@ -105,11 +144,14 @@ const Cause = ({ code, detail }) => html`${hasText(`code.${code}`) && t(`code.${
 const Waiting = ({ progress, misfits }) => html`
   <${Card} title=${t('phase.waiting')}>
     <div class="change steps"><p>${t('phase.waiting.about')}</p></div>
-    ${misfits.length > 0 && html`<${Table} rows=${misfits} columns=${[
-      [t('table'), (x) => html`<a href=${to(['table', x.table])}>${x.table}</a>`],
-      [t('proposal.row'), (x) => html`<${Name}>${x.row}<//>`],
-      [t('proposal.cause'), (x) => html`<${Cause} code=${x.cause} detail=${x.detail} />`, 'wrapped'],
-    ]} />`}
+    ${
+      misfits.length > 0 &&
+      html`<${Table} rows=${misfits} columns=${[
+        [t('table'), (x) => html`<a href=${to(['table', x.table])}>${x.table}</a>`],
+        [t('proposal.row'), (x) => html`<${Name}>${x.row}<//>`],
+        [t('proposal.cause'), (x) => html`<${Cause} code=${x.cause} detail=${x.detail} />`, 'wrapped'],
+      ]} />`
+    }
     ${misfits.length < progress.misfits && html`<footer class="muted">${t('misfits.more', { shown: misfits.length, total: Number(progress.misfits) })}</footer>`}
   <//>`;
 
@@ -117,9 +159,9 @@ function Progress({ id, progress, verdicts }) {
   const [rows, total] = [Number(progress.rows), median(verdicts, 'rows')];
   // The total is from the time of verification, so a phase can visit more.
   const hasTotal = progress.phase !== 'undoing' && rows < total;
-  const remainingMs = hasTotal && rows > 0 ? (progress.time_ms - progress.phase_ms) * (total - rows) / rows : 0;
+  const remainingMs = hasTotal && rows > 0 ? ((progress.time_ms - progress.phase_ms) * (total - rows)) / rows : 0;
   return html`
-    <${Card} title=${t(`phase.${progress.phase}`)} actions=${hasTotal && t('progress.percent', { n: Math.floor(100 * rows / total) })}>
+    <${Card} title=${t(`phase.${progress.phase}`)} actions=${hasTotal && t('progress.percent', { n: Math.floor((100 * rows) / total) })}>
       <div class="change steps">
         ${hasTotal && html`<${Bar} share=${rows / total} tone="good" />`}
         <p>${withCode(t(`phase.${progress.phase}.about`, { id }))}</p>
@@ -166,20 +208,25 @@ function factsOf(x) {
 function Nodes({ verdicts, votes }) {
   const at = (rows, node) => rows.find((x) => x.node === node);
   const nodes = [...new Set([...verdicts, ...votes].map((x) => x.node))].sort();
-  const verdictOf = (x) => x && html`
+  const verdictOf = (x) =>
+    x &&
+    html`
     <${Badge} tone=${x.good ? 'plain' : 'bad'}>${t(`proposal.verdict.${x.good}`)}<//>
     <small>${t('verdict.checked', { tests: Number(x.tests), rows: Number(x.rows) })}</small>
     ${x.replayed !== '0' && html`<small>${t('verdict.replayed', { n: Number(x.replayed), differing: Number(x.differing) })}</small>`}
     <${Detail} text=${x.findings} />`;
   const voteOf = (x) => html`<${Vote} of=${x} />${x?.reason && html`<small><${Name}>${x.reason}<//></small>`}`;
-  return nodes.length > 0 && html`
+  return (
+    nodes.length > 0 &&
+    html`
     <${Card} title=${t('proposal.verdicts')}>
       <${Table} rows=${nodes} columns=${[
         [t('proposal.node'), (node) => html`<${PartyName} name=${node} />`],
         [t('proposal.verdict'), (node) => verdictOf(at(verdicts, node)), 'wrapped'],
         [t('proposal.vote'), (node) => voteOf(at(votes, node)), 'wrapped'],
       ]} />
-    <//>`;
+    <//>`
+  );
 }
 
 function Rules({ before, after }) {
@@ -196,18 +243,22 @@ function Rules({ before, after }) {
 function Votes({ of: x }) {
   if (!mayVote(x.rule, x.mesh) || !(isOpen(x) || x.state === 'activating')) return null;
   const failed = x.verdicts.filter((each) => !each.good).length;
-  const Form = (action) => ({ set }) => html`
+  const Form =
+    (action) =>
+    ({ set }) => html`
     ${action === 'approve' && x.digest && html`<p>${t('proposal.digest')} <code>${x.digest}</code></p>`}
     ${action === 'approve' && failed > 0 && html`<${Warning}>${t('vote.failed', { n: failed })}<//>`}
     ${action === 'approve' && x.state === 'verifying' && html`<${Warning}>${t('vote.unverified')}<//>`}
     <${TextInput} label=${t('vote.reason')} param=${['mesh', 'reject', 'reason']} onText=${(text) => set('reason', text)} />`;
   const cast = ownVote(x.votes)?.approve;
   const isFirst = cast === undefined;
-  return [cast !== false && 'reject', cast !== true && isOpen(x) && 'approve'].filter(Boolean).map((action) => html`
+  return [cast !== false && 'reject', cast !== true && isOpen(x) && 'approve'].filter(Boolean).map(
+    (action) => html`
     <${Action} key=${action} primary=${isFirst && action === 'approve'} label=${t(`vote.${action}${isFirst ? '' : '.instead'}`)}
       call="mesh.${action}" signed=${isGuest()} Form=${Form(action)}
       about=${t(isOpen(x) ? `vote.${action}.about` : 'vote.cancel.about', { node: live.session.home, title: titleOf(x) })}
-      args=${(values) => ({ ...values, proposal: x.id })} />`);
+      args=${(values) => ({ ...values, proposal: x.id })} />`,
+  );
 }
 
 export function Proposal({ parts: [id] }) {

@@ -24,20 +24,37 @@ let chosen = {};
 async function load(name, key, before) {
   const path = rowPath(name, key);
   const [table, history, contracts] = await Promise.all([
-    describeTable(name), get(`${path}/history`, { before, calls: true }), get('/v1/contracts'),
+    describeTable(name),
+    get(`${path}/history`, { before, calls: true }),
+    get('/v1/contracts'),
   ]);
   // The newest change can have the values of an earlier version, while a migration has not reached the row.
-  const row = before || history.changes[0]?.after_form
-    ? (await rowsOf(name, Object.fromEntries(table.key.map((field, i) => [`${field}.eq`, key[i]])), 1))[0]
-    : history.changes[0]?.after;
-  const [access, sent, order] = row ? await Promise.all([get(`${path}/access`), get(`${path}/deliveries`), loadOrder(name, history.changes)]) : [];
-  return { table, history, row, anonymised: history.changes[0]?.anonymised ?? [], rights: access?.rights, sent, order, contract: contracts.find((x) => x.tables.includes(name)) };
+  const row =
+    before || history.changes[0]?.after_form
+      ? (await rowsOf(name, Object.fromEntries(table.key.map((field, i) => [`${field}.eq`, key[i]])), 1))[0]
+      : history.changes[0]?.after;
+  const [access, sent, order] = row
+    ? await Promise.all([get(`${path}/access`), get(`${path}/deliveries`), loadOrder(name, history.changes)])
+    : [];
+  return {
+    table,
+    history,
+    row,
+    anonymised: history.changes[0]?.anonymised ?? [],
+    rights: access?.rights,
+    sent,
+    order,
+    contract: contracts.find((x) => x.tables.includes(name)),
+  };
 }
 
 const hasRetired = ({ changes }) => changes.some((x) => isRetirement(x) && !x.erased);
 const isHidden = (rights, name) => rights.some((x) => x.right === `see ${name}` && !x.given);
 // The rights on one row say exactly which of its fields are hidden.
-const forRow = (table, rights) => ({ ...table, hidden: Object.fromEntries(table.columns.map((name) => [name, isHidden(rights, name) && 'all'])) });
+const forRow = (table, rights) => ({
+  ...table,
+  hidden: Object.fromEntries(table.columns.map((name) => [name, isHidden(rights, name) && 'all'])),
+});
 const hasRight = (name) => (rights) => rights?.some((x) => x.right === name && x.given);
 const [mayStore, mayErase] = ['store', 'erase'].map(hasRight);
 
@@ -51,26 +68,34 @@ function Correction({ table, row, rights, contract, anonymised, loadRow }) {
   // The input for an unreadable value starts empty, so the value can be replaced, but not cleared.
   const textOf = (value) => (isUnreadable(value) ? '' : String(value ?? ''));
   const editable = table.columns.filter((name) => !table.key.includes(name) && !isHidden(rights, name) && !anonymised.includes(name));
-  const Form = ({ values, set, error, field }) => editable.map((name) => {
-    const old = oldValue(values, name);
-    const text = fieldOf(values, name) ?? textOf(old);
-    const shown = html`<${FieldValue} table=${forRow(table, rights)} name=${name} row=${{ [name]: old }} />`;
-    // A masked value has no input, because `expect` needs the clear one.
-    return isMasked(old) ? html`
+  const Form = ({ values, set, error, field }) =>
+    editable.map((name) => {
+      const old = oldValue(values, name);
+      const text = fieldOf(values, name) ?? textOf(old);
+      const shown = html`<${FieldValue} table=${forRow(table, rights)} name=${name} row=${{ [name]: old }} />`;
+      // A masked value has no input, because `expect` needs the clear one.
+      return isMasked(old)
+        ? html`
       <div>
         <p><${Label} owner=${table} name=${name} /> <span class="muted">${t('reveal.edit')}</span></p>
         ${shown} <${RevealButton} load=${loadRow} onClear=${(clear) => set(clearRow, clear)} />
-      </div>` : html`
+      </div>`
+        : html`
       <${Field} owner=${table} name=${name} value=${text} multiline=${textOf(old).includes('\n')} onText=${(typed) => set(name, typed)}
         placeholder=${isUnreadable(old) ? unreadableText(old) : null} required=${!isUnreadable(old) && needsInput(table.fields[name])}
         refusal=${name === field && t(`code.${error.code}`)}>
         ${text !== textOf(old) && html`<small>${t('correct.was')} ${shown}</small>`}
       <//>`;
-  });
+    });
   const args = (values) => {
     const edited = Object.keys(values).filter((name) => name !== clearRow && values[name] !== textOf(oldValue(values, name)));
-    const fields = [...table.key.map((name) => [name, row[name]]), ...edited.map((name) => [name, valueFrom(table.fields[name], values[name])])];
-    const old = edited.map((name) => [name, oldValue(values, name) ?? null]).filter(([name, value]) => !isUnreadable(value) && mayExpect(rights, name));
+    const fields = [
+      ...table.key.map((name) => [name, row[name]]),
+      ...edited.map((name) => [name, valueFrom(table.fields[name], values[name])]),
+    ];
+    const old = edited
+      .map((name) => [name, oldValue(values, name) ?? null])
+      .filter(([name, value]) => !isUnreadable(value) && mayExpect(rights, name));
     const expect = old.length ? { expect: Object.fromEntries(old) } : {};
     return edited.length ? { table: table.table.split('.')[1], row: Object.fromEntries(fields), ...expect } : null;
   };
@@ -83,17 +108,22 @@ function Now({ table, row, rights, anonymised }) {
   const [expanded, setExpanded] = useState(false);
   const names = expanded ? table.columns : table.columns.slice(0, firstFields);
   const shown = forRow(table, rights);
-  const valueOf = (name) => (anonymised.includes(name) ? html`<${Badge}>${t('change.erased')}<//>` : html`<${FieldValue} table=${shown} name=${name} row=${row} />`);
+  const valueOf = (name) =>
+    anonymised.includes(name) ? html`<${Badge}>${t('change.erased')}<//>` : html`<${FieldValue} table=${shown} name=${name} row=${row} />`;
   return html`
     <${Facts} of=${names.map((name) => [html`<${Label} owner=${table} name=${name} />`, valueOf(name)])} />
-    ${names.length < table.columns.length && html`
-      <footer><button class="quiet" onClick=${() => setExpanded(true)}>${t('diff.all', { n: table.columns.length })}</button></footer>`}`;
+    ${
+      names.length < table.columns.length &&
+      html`
+      <footer><button class="quiet" onClick=${() => setExpanded(true)}>${t('diff.all', { n: table.columns.length })}</button></footer>`
+    }`;
 }
 
 function History({ table, path, before, changes, next }) {
   // Newer changes can be waiting to be shown.
   const [clear, button] = useReveal(changes, async (options) =>
-    (await get(`${path}/history`, { before, calls: true }, options)).changes.filter((x) => x.height <= changes[0].height));
+    (await get(`${path}/history`, { before, calls: true }, options)).changes.filter((x) => x.height <= changes[0].height),
+  );
   const [versions, setVersions] = useState(chosen.session === live.session && chosen.path === path ? chosen.versions : []);
   // One operation can change a row several times.
   const isSame = (a, b) => changeId(a) === changeId(b) && JSON.stringify(a.after) === JSON.stringify(b.after);
@@ -104,15 +134,20 @@ function History({ table, path, before, changes, next }) {
   };
   const toggle = (change, place) =>
     choose(isChosen(change) ? versions.filter((x) => !isSame(x, change)) : [...versions.slice(-1), { ...change, place }]);
-  const [older, newer] = [...versions].sort((a, b) => a.height - b.height || b.place - a.place)
+  const [older, newer] = [...versions]
+    .sort((a, b) => a.height - b.height || b.place - a.place)
     .map((version) => clear[changes.findIndex((x) => isSame(x, version))] ?? version);
   return html`
     <${Card} title=${t('history')} actions=${[changes.length > 1 && html`<small>${t('compare.hint')}</small>`, button]}>
-      ${changes.map((x, place) => html`
+      ${changes.map(
+        (x, place) => html`
         <${Change} table=${table} of=${clear[place] ?? x} end=${html`
-          <input type="checkbox" aria-label=${t('compare.choose', x)} checked=${isChosen(x)} onChange=${() => toggle(x, place)} />`} />`)}
+          <input type="checkbox" aria-label=${t('compare.choose', x)} checked=${isChosen(x)} onChange=${() => toggle(x, place)} />`} />`,
+      )}
       <${Pager} name="before" next=${next} />
-      ${newer && html`
+      ${
+        newer &&
+        html`
         <div class="change comparison" role="status">
           <div class="about">
             <b>${t('compare')}</b><span class="grow muted">${time(older.time_ms)} → ${time(newer.time_ms)}</span>
@@ -120,7 +155,8 @@ function History({ table, path, before, changes, next }) {
           </div>
           <${Diff} table=${inForms(table, older.after_form, newer.after_form)} before=${older.after} after=${newer.after} />
           <${EarlierForm} of=${older.after_form} />
-        </div>`}
+        </div>`
+      }
     <//>`;
 }
 
@@ -128,19 +164,27 @@ function Sent({ deliveries, complete }) {
   const newest = new Map(deliveries.map((x) => [recipientOf(x), x]));
   return html`
     <${Card} title=${t('deliveries')}>
-      ${newest.size ? html`<${Facts} of=${Array.from(newest, ([name, x]) => [name, html`<${DeliveryState} of=${x} />`])} />`
-        : html`<p class="padded muted">${t('record.not_sent')}</p>`}
+      ${
+        newest.size
+          ? html`<${Facts} of=${Array.from(newest, ([name, x]) => [name, html`<${DeliveryState} of=${x} />`])} />`
+          : html`<p class="padded muted">${t('record.not_sent')}</p>`
+      }
       ${!complete && html`<footer class="muted">${t('only_first', { n: deliveries.length })}</footer>`}
     <//>`;
 }
 
 function Rights({ table, rights, contract }) {
-  const badges = (given) => rights.filter((x) => x.given === given).map(({ right, line }) => {
-    const [kind, subject] = right.split(' ');
-    const name = subject && isolated(kind === 'see' ? labelOf(table, subject) : titleOf(contract.actions.find((x) => x.action === subject) ?? {}, subject));
-    const title = line ? t('right.line', { ...contract, line }) : null;
-    return html`<span title=${title}><${Badge} tone=${given ? 'good' : 'plain'}>${withCode(t(`right.${kind}`, { name }))}<//></span>`;
-  });
+  const badges = (given) =>
+    rights
+      .filter((x) => x.given === given)
+      .map(({ right, line }) => {
+        const [kind, subject] = right.split(' ');
+        const name =
+          subject &&
+          isolated(kind === 'see' ? labelOf(table, subject) : titleOf(contract.actions.find((x) => x.action === subject) ?? {}, subject));
+        const title = line ? t('right.line', { ...contract, line }) : null;
+        return html`<span title=${title}><${Badge} tone=${given ? 'good' : 'plain'}>${withCode(t(`right.${kind}`, { name }))}<//></span>`;
+      });
   const line = (label, all) => all.length > 0 && [label, html`<div class="badges">${all}</div>`];
   return html`
     <${Card} title=${t('rights')}>
@@ -156,20 +200,29 @@ function AuditLink({ table, rowKey }) {
 }
 
 export function Record({ parts: [name, ...key], query: { before } }) {
-  const loaded = useLoad(() => load(name, key, before), ({ history }) => history.changes.map(changeId));
+  const loaded = useLoad(
+    () => load(name, key, before),
+    ({ history }) => history.changes.map(changeId),
+  );
   const { newest } = loaded; // only the history waits
   const table = newest?.table ?? { table: name, key: [] };
   const loadRow = async (options) => (await readRow(table, key, {}, options)).row;
   const [row, button] = useReveal(newest?.row, loadRow, newest?.history.changes[0]?.height);
   return html`
     <${Page} title=${keyText(table, key) || t('value.empty')} back=${[to(['table', name]), titleOf(table)]}
-      actions=${newest?.row && html`${newest.table.personal && mayErase(newest.rights) && html`<a class="button" href=${to(['forget', name, ...key])}>${t('forget')}</a>`}
-        <${Forms} ...${newest} />${mayStore(newest.rights) && html`<${Correction} ...${newest} row=${row} loadRow=${loadRow} />`}`}>
+      actions=${
+        newest?.row &&
+        html`${newest.table.personal && mayErase(newest.rights) && html`<a class="button" href=${to(['forget', name, ...key])}>${t('forget')}</a>`}
+        <${Forms} ...${newest} />${mayStore(newest.rights) && html`<${Correction} ...${newest} row=${row} loadRow=${loadRow} />`}`
+      }>
       <${Loaded} from=${loaded}>${(data) => html`
-        ${newest.order && html`
+        ${
+          newest.order &&
+          html`
           <p class="notice plain"><span>
             ${t(`forget.notice.${newest.order.state}`, { time: time(newest.order.ordered_ms) })} <a href=${to(['forget', name, ...key])}>${t('forget.result')}</a>
-          </span></p>`}
+          </span></p>`
+        }
         ${newest.row && !before && html`<${Timeline} ...${newest} />`}
         <div class="sides">
           <div class="stack">

@@ -19,8 +19,10 @@ const keyOf = (x) => [x.period, x.currency, x.a, x.b];
 async function loadConfirmations(statement) {
   if (statement.a_says !== 'confirmed' && statement.b_says !== 'confirmed') return {};
   const { changes } = await get(`${rowPath(table, keyOf(statement))}/history`).catch((failure) =>
-    (failure.code === 'offline' ? Promise.reject(failure) : { changes: [] }));
-  const by = (says) => changes.find((x) => x.after?.revision === statement.revision && x.after[says] === 'confirmed' && x.before?.[says] !== 'confirmed');
+    failure.code === 'offline' ? Promise.reject(failure) : { changes: [] },
+  );
+  const by = (says) =>
+    changes.find((x) => x.after?.revision === statement.revision && x.after[says] === 'confirmed' && x.before?.[says] !== 'confirmed');
   return { a: by('a_says'), b: by('b_says') };
 }
 
@@ -37,10 +39,16 @@ async function load([period, currency, a, b], known) {
   const sides = await Promise.all([owed(a, b), owed(b, a)]);
   // An index cannot be read as of a block, so the statement is read again to detect a change.
   const moved = !isSame((await read()).rows[0].row);
-  const warning = sides.some((x) => x.length > mostEntries) ? 'statement.too_long' : moved ? 'statement.moving'
-    : sides.flat().length < statement.entries && 'statement.incomplete';
+  const warning = sides.some((x) => x.length > mostEntries)
+    ? 'statement.too_long'
+    : moved
+      ? 'statement.moving'
+      : sides.flat().length < statement.entries && 'statement.incomplete';
   const disputedFirst = (x, y) => (y.state === 'disputed') - (x.state === 'disputed');
-  const entries = sides.flat().filter((x) => x.kind !== 'payment').sort(disputedFirst);
+  const entries = sides
+    .flat()
+    .filter((x) => x.kind !== 'payment')
+    .sort(disputedFirst);
   return { statement, closed, dates: periods[0], confirmations: await loadConfirmations(statement), warning, height: page.height, entries };
 }
 
@@ -58,17 +66,26 @@ function entryActions(entry) {
   return state === 'disputed' && [entry.disputed_by === home && action('withdraw'), entry.payee === home && action('cancel')];
 }
 
-const entryState = (x) => (x.state === 'settled' ? t('entry.settled') : html`
+const entryState = (x) =>
+  x.state === 'settled'
+    ? t('entry.settled')
+    : html`
   <${Badge} tone=${x.state === 'disputed' ? 'bad' : 'plain'}>${t(`entry.${x.state}`)}<//>
-  ${x.reason && html`<small>${x.disputed_by}: ${x.reason}</small>`}`);
+  ${x.reason && html`<small>${x.disputed_by}: ${x.reason}</small>`}`;
 
 /** Who has agreed on what, and for paper, how to check that. */
 function Particulars({ statement, dates, confirmations }) {
   const day = (ms) => ({ date: time(ms, { dateStyle: 'long' }) });
   const confirmation = (side) => {
     const [says, change] = [statement[`${side}_says`], confirmations[side]];
-    return [t('statement.confirmation', { party: statement[side] }), says !== 'confirmed' ? t(`says.${says}`)
-      : change ? html`<${AccountName} name=${change.author} /> · ${zoned(change.time_ms)}` : html`<${Unknown} />`];
+    return [
+      t('statement.confirmation', { party: statement[side] }),
+      says !== 'confirmed'
+        ? t(`says.${says}`)
+        : change
+          ? html`<${AccountName} name=${change.author} /> · ${zoned(change.time_ms)}`
+          : html`<${Unknown} />`,
+    ];
   };
   const file = proofFile(table, keyOf(statement));
   // Browsers do not wait for a new rendering before they print.
@@ -80,7 +97,12 @@ function Particulars({ statement, dates, confirmations }) {
       <${Card}>
         <${Facts} of=${[
           [t('statement.parties'), ['a', 'b'].map((side) => html`<div><${PartyName} name=${statement[side]} /></div>`)],
-          [t('period'), [statement.period, t('statement.opened', day(dates.opened_ms)), dates.closed_ms && t('statement.closed', day(dates.closed_ms))].filter(Boolean).join(' · ')],
+          [
+            t('period'),
+            [statement.period, t('statement.opened', day(dates.opened_ms)), dates.closed_ms && t('statement.closed', day(dates.closed_ms))]
+              .filter(Boolean)
+              .join(' · '),
+          ],
           confirmation('a'),
           confirmation('b'),
         ]} />
@@ -138,17 +160,26 @@ function Content({ title, statement, entries, closed, height, warning, outdated,
 export function Statement({ parts }) {
   const [period, currency, a, b] = parts;
   const last = useRef();
-  const loaded = useLoad(async () => (last.current = await load(parts, last.current)), (data) => data.entries.map((x) => `${x.payer} ${x.number}`));
+  const loaded = useLoad(
+    async () => (last.current = await load(parts, last.current)),
+    (data) => data.entries.map((x) => `${x.payer} ${x.number}`),
+  );
   const { statement, closed } = loaded.data ?? {};
   const title = t('statement.title', { period, a, b, currency });
   const proof = useProofDownload(table, parts);
-  const actions = statement && html`
+  const actions =
+    statement &&
+    html`
     <button disabled=${proof.busy} onClick=${proof.save}>${t('proof.download')}</button>
     <${PrintButton} />
-    ${closed && mustConfirm(statement) && html`
+    ${
+      closed &&
+      mustConfirm(statement) &&
+      html`
       <${Action} primary label=${t('statement.confirm')} call="settlement.confirm"
         about=${t('statement.confirm.about', { ...statement, net: netText(statement) })}
-        args=${() => ({ period, currency, with: partnerIn(statement), revision: statement.revision })} />`}`;
+        args=${() => ({ period, currency, with: partnerIn(statement), revision: statement.revision })} />`
+    }`;
   return html`
     <${Page} title=${title} back=${[to(['statements'], { period }), t('statements')]} actions=${actions}>
       ${proof.error && html`<${Problem} error=${proof.error} />`}

@@ -44,16 +44,22 @@ async function load({ period, party }) {
 const Lists = ({ shown, hasAll, statements, payments }) => html`
   ${!hasAll && html`<p class="notice plain">${t('books.own', { party: live.session.home })}</p>`}
   <${Card}>
-    ${statements.length === 0 ? html`<${Empty} icon="statements" hint=${t('statements.hint')}>${t('statements.none')}<//>` : html`
+    ${
+      statements.length === 0
+        ? html`<${Empty} icon="statements" hint=${t('statements.hint')}>${t('statements.none')}<//>`
+        : html`
       <${Table} rows=${statements} columns=${[
         [t('statement.parties'), (x) => html`<a href=${toStatement(x)}>${x.a} – ${x.b}</a>`],
         [t('statement.currency'), (x) => x.currency],
         [t('statement.balance'), netText, 'wrapped'],
         [t('entries'), (x) => number(x.entries), 'number wide'],
         [t('state'), (x) => html`<${StatementState} of=${x} closed=${shown.state === 'closed'} />`],
-      ]} />`}
+      ]} />`
+    }
   <//>
-  ${payments.length > 0 && html`
+  ${
+    payments.length > 0 &&
+    html`
     <${Card} title=${t('payments')} actions=${statements.some((x) => x.disputed !== '0') && html`<small>${t('payments.note')}</small>`}>
       <${Table} rows=${payments} columns=${[
         [t('payer'), (x) => x.from],
@@ -61,12 +67,18 @@ const Lists = ({ shown, hasAll, statements, payments }) => html`
         [t('payments.due'), (x) => money(units(x.due), x.currency), 'number'],
         [t('payments.paid'), (x) => money(units(x.paid), x.currency), 'number'],
       ]} />
-    <//>`}`;
+    <//>`
+  }`;
 
 export function Statements({ query }) {
-  const loaded = useLoad(() => load(query), (data) => data.statements.map(toStatement));
+  const loaded = useLoad(
+    () => load(query),
+    (data) => data.statements.map(toStatement),
+  );
   const choose = (event) => location.assign(to(['statements'], { ...query, period: event.target.value }));
-  const periods = loaded.data?.shown && html`
+  const periods =
+    loaded.data?.shown &&
+    html`
     <select aria-label=${t('period')} value=${loaded.data.shown.period} onChange=${choose}>
       ${loaded.data.periods.map((x) => html`<option value=${x.period}>${x.period} · ${t(`period.${x.state}`)}</option>`)}
     </select>`;

@@ -15,10 +15,11 @@ import { TablePage } from './table.js';
 const maxChips = 10;
 const typingMs = 250; // a query starts only after a pause, because each one is a process at the node
 
-const pause = (signal) => new Promise((resolve) => {
-  setTimeout(resolve, typingMs);
-  signal.addEventListener('abort', resolve);
-});
+const pause = (signal) =>
+  new Promise((resolve) => {
+    setTimeout(resolve, typingMs);
+    signal.addEventListener('abort', resolve);
+  });
 
 /** The likely terms are buttons, and the others are in a menu. */
 function Terms({ title, table, terms, isLikely, chosen, choose }) {
@@ -73,7 +74,8 @@ function SqlBox({ table, text, isOwn, edit, run }) {
 function stateOf(table, terms, { group, values = '.count', sql, ...conditions }) {
   const ids = (text, isGroup) => (text?.split(',') ?? []).map((id) => terms.find((x) => x.id === id && Boolean(x.isGroup) === isGroup)?.id);
   const state = { groups: ids(group, true), values: ids(values, false), filters: filtersOf(table, conditions), sql };
-  if (!state.filters || [...state.groups, ...state.values].includes(undefined)) return { groups: [], values: ['.count'], filters: [], broken: true };
+  if (!state.filters || [...state.groups, ...state.values].includes(undefined))
+    return { groups: [], values: ['.count'], filters: [], broken: true };
   const field = readableFields(table).find((name) => kindOf(table, name).includes('date'));
   if (field && !state.filters.some((x) => x.field === field)) state.filters.unshift(newFilter(table, field));
   return state;
@@ -105,7 +107,12 @@ function Summary({ table, query }) {
 
   // A new address would show the screen anew, and take the focus from the input.
   function keepInAddress() {
-    const address = { group: state.groups.join() || undefined, values: state.values.join(), ...conditionsOf(table, state.filters), sql: state.sql };
+    const address = {
+      group: state.groups.join() || undefined,
+      values: state.values.join(),
+      ...conditionsOf(table, state.filters),
+      sql: state.sql,
+    };
     if (!state.broken) history.replaceState(null, '', to(['sums', table.table], address));
   }
   useLayoutEffect(keepInAddress, [isOwn, generated.query]);
@@ -115,14 +122,21 @@ function Summary({ table, query }) {
     if (!request.error) job.start(work);
   }
 
-  const choose = (changed) => setState((old) => ({ ...old, ...changed, ...(!('incomplete' in changed) && { sql: undefined, broken: false }) }));
+  const choose = (changed) =>
+    setState((old) => ({ ...old, ...changed, ...(!('incomplete' in changed) && { sql: undefined, broken: false }) }));
   return html`
     <div class="summing ${isOwn ? 'own' : ''}">
       <${Choices} table=${table} terms=${terms} state=${state} change=${choose} />
       <${SqlBox} table=${table} text=${request.query ?? ''} isOwn=${isOwn} run=${run} edit=${(sql) => setState({ ...state, sql })} />
     </div>
-    ${isOwn && !job.busy && !job.error && job.data?.query !== state.sql && html`
-      <p class="notice plain" role="status">${t(job.data ? 'sql.edited' : 'sql.not_run')}</p>`}
+    ${
+      isOwn &&
+      !job.busy &&
+      !job.error &&
+      job.data?.query !== state.sql &&
+      html`
+      <p class="notice plain" role="status">${t(job.data ? 'sql.edited' : 'sql.not_run')}</p>`
+    }
     <${JobState} of=${request.error ? request : job} />
     ${job.data && html`<${Result} table=${table} ...${job.data} />`}`;
 }

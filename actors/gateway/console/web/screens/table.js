@@ -66,7 +66,9 @@ function Rows({ table, page, at, view: { sort, conditions } }) {
   function title(name) {
     const label = html`<${Label} owner=${table} name=${name} />`;
     const next = { ascending: `-${name}`, descending: undefined, undefined: name }[direction(name)];
-    return fieldOf(table.hidden, name) === 'all' ? label : html`<a class="sort" href=${to(['table', table.table], { ...conditions, sort: next })}>${label}</a>`;
+    return fieldOf(table.hidden, name) === 'all'
+      ? label
+      : html`<a class="sort" href=${to(['table', table.table], { ...conditions, sort: next })}>${label}</a>`;
   }
   const columns = table.columns.slice(0, mostColumns).map((name, i) => [
     title(name),
@@ -80,15 +82,21 @@ function Rows({ table, page, at, view: { sort, conditions } }) {
   ]);
   return html`
     <${Card}>
-      ${page.rows.length ? html`<${Table} columns=${columns} rows=${page.rows} />`
-        : html`<${Empty}>${t(page.next ? 'page.empty' : filtered ? 'rows.no_match' : 'rows.none')}<//>`}
+      ${
+        page.rows.length
+          ? html`<${Table} columns=${columns} rows=${page.rows} />`
+          : html`<${Empty}>${t(page.next ? 'page.empty' : filtered ? 'rows.no_match' : 'rows.none')}<//>`
+      }
       <${Pager} name="after" next=${page.next} />
     <//>
     ${table.columns.length > mostColumns && html`<p class="muted">${t('rows.more_fields', { n: table.columns.length })}</p>`}`;
 }
 
 function RowsInKeyOrder({ table, view, after }) {
-  const rows = useLoad(() => get(`${tablePath(table.table)}/rows`, { ...view.conditions, after }), (page) => page.rows.map((x) => JSON.stringify(x.key)));
+  const rows = useLoad(
+    () => get(`${tablePath(table.table)}/rows`, { ...view.conditions, after }),
+    (page) => page.rows.map((x) => JSON.stringify(x.key)),
+  );
   return html`<${Loaded} from=${rows}>${(page) => html`<${Rows} table=${table} page=${page} view=${view} />`}<//>`;
 }
 
@@ -112,16 +120,24 @@ function SortedRows({ table, view, after }) {
   return html`
     <${JobState} of=${job} />
     ${job.error && sort && html`<p><a href=${to(['table', table.table], conditions)}>${t('sort.none')}</a></p>`}
-    ${job.data && html`
+    ${
+      job.data &&
+      html`
       <${Rows} table=${table} page=${job.data} at=${job.data.height} view=${view} />
       <p class="muted">${t('sort.as_of', job.data)} <button class="quiet" onClick=${update}>${t('sort.update')}</button></p>
-      ${sort && kindOf(table, sort.replace(/^-/, '')) === 'text' && html`<p class="muted">${t('sort.texts')}</p>`}`}`;
+      ${sort && kindOf(table, sort.replace(/^-/, '')) === 'text' && html`<p class="muted">${t('sort.texts')}</p>`}`
+    }`;
 }
 
 /** Leaves out the fields that SQL may be unable to read. A workbook says so, and so do the returned warnings. */
 async function saveSelection(table, { sort, conditions }, format, withEncrypted, options) {
   const leftOut = table.columns.filter((name) => fieldOf(table.hidden, name) || (!withEncrypted && isEncrypted(table.fields[name])));
-  const query = sortedRows(table, table.columns.filter((name) => !leftOut.includes(name)), conditions, sort);
+  const query = sortedRows(
+    table,
+    table.columns.filter((name) => !leftOut.includes(name)),
+    conditions,
+    sort,
+  );
   const warnings = leftOut.length ? [t('note.left_out', { names: list(leftOut.map((name) => labelOf(table, name))) })] : [];
   await saveWorkbook(table, query, await runSql({ query: `${query} LIMIT 0` }, options), options, warnings, format);
   return warnings;
@@ -136,14 +152,21 @@ export function TableRows({ parts: [name], query: { after, sort, ...conditions }
 
   const [warnings, setWarnings] = useState([]);
   const [withEncrypted, setWithEncrypted] = useState(false);
-  const save = (format) => workbook.start((options) => saveSelection(described.data, view, format, withEncrypted, options).then(setWarnings), withEncrypted);
+  const save = (format) =>
+    workbook.start((options) => saveSelection(described.data, view, format, withEncrypted, options).then(setWarnings), withEncrypted);
 
-  const actions = described.data && !isBroken && html`
+  const actions =
+    described.data &&
+    !isBroken &&
+    html`
     <span class="muted">${t('rows.total', { n: described.data.records })}</span>
-    ${described.data.columns.some((field) => isEncrypted(described.data.fields[field]) && !fieldOf(described.data.hidden, field)) && html`
+    ${
+      described.data.columns.some((field) => isEncrypted(described.data.fields[field]) && !fieldOf(described.data.hidden, field)) &&
+      html`
       <label class="choice" title=${t('reveal.about')}>
         <input type="checkbox" checked=${withEncrypted} onChange=${(event) => setWithEncrypted(event.target.checked)} />${t('reveal.export')}
-      </label>`}
+      </label>`
+    }
     ${['xlsx', 'csv'].map((format) => html`<button disabled=${workbook.busy} onClick=${() => save(format)}>${t(format)}</button>`)}
     <${Forms} table=${described.data} />`;
   return html`
@@ -152,22 +175,30 @@ export function TableRows({ parts: [name], query: { after, sort, ...conditions }
       ${warnings.map((text) => html`<p class="notice warn" role="status" translate=${false}>${text}</p>`)}
       <${Loaded} from=${described}>${(table) => html`
         <${Filter} table=${table} ...${view} />
-        ${isBroken ? html`<${Problem} error=${{ code: 'bad_link' }} />` : html`
-          <${sort || !isIndexed(table, conditions) ? SortedRows : RowsInKeyOrder} key=${locale} table=${table} view=${view} after=${after} />`}`}
+        ${
+          isBroken
+            ? html`<${Problem} error=${{ code: 'bad_link' }} />`
+            : html`
+          <${sort || !isIndexed(table, conditions) ? SortedRows : RowsInKeyOrder} key=${locale} table=${table} view=${view} after=${after} />`
+        }`}
       <//>
     <//>`;
 }
 
 export function TableChanges({ parts: [name], query: { before } }) {
-  const loaded = useLoad(() => Promise.all([get(`${tablePath(name)}/changes`, { before, calls: true }), describeTable(name)]),
-    ([page]) => page.changes.map(changeId));
+  const loaded = useLoad(
+    () => Promise.all([get(`${tablePath(name)}/changes`, { before, calls: true }), describeTable(name)]),
+    ([page]) => page.changes.map(changeId),
+  );
   return html`
     <${TablePage} name=${name} table=${loaded.data?.[1]} tab="changes">
       <${Loaded} from=${loaded}>${([{ changes, next }, table]) => html`
         <${Card}>
           ${changes.length === 0 && html`<${Empty}>${t(next ? 'page.empty' : 'changes.none')}<//>`}
-          ${changes.map((x) => html`
-            <${Change} table=${table} of=${x}><a href=${toRecord(name, x.key)}><${Value} of=${keyText(table, x.key)} /></a><//>`)}
+          ${changes.map(
+            (x) => html`
+            <${Change} table=${table} of=${x}><a href=${toRecord(name, x.key)}><${Value} of=${keyText(table, x.key)} /></a><//>`,
+          )}
           <${Pager} name="before" next=${next} />
         <//>`}
       <//>

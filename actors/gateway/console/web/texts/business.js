@@ -19,7 +19,10 @@ export default {
   'business.orders.by_party': ['All orders by province and state', '全部工单（按省份和状态）'],
   'business.orders.party': ['Province', '省份'],
   'business.orders.all': ['All provinces', '全部省份'],
-  'business.orders.about': ['Each order counts once, in its present state. A figure opens its orders.', '每张工单按当前状态计一次。点击数字可查看对应的工单。'],
+  'business.orders.about': [
+    'Each order counts once, in its present state. A figure opens its orders.',
+    '每张工单按当前状态计一次。点击数字可查看对应的工单。',
+  ],
   'business.orders.ended': ['Filed or cancelled', '已归档或撤销'],
   'business.orders.active': ['In progress', '进行中'],
   'business.orders.stuck': ['Rejected or failed', '已驳回或失败'],
@@ -31,8 +34,10 @@ export default {
   'business.late.party': ['Recipient', '接收方'],
   'business.late.all': ['All recipients', '全部接收方'],
   'business.late.open': ['Overdue, not confirmed', '逾期未签收'],
-  'business.late.about': ['This counts the deliveries of all tables, except those that a newer version has superseded. A figure opens its deliveries.',
-    '统计范围为所有数据表的分发，不含已被新版本取代的分发。点击数字可查看对应的分发。'],
+  'business.late.about': [
+    'This counts the deliveries of all tables, except those that a newer version has superseded. A figure opens its deliveries.',
+    '统计范围为所有数据表的分发，不含已被新版本取代的分发。点击数字可查看对应的分发。',
+  ],
 
   'business.balances': ['Balances', '各期余额'],
   'business.balances.over_time': ['Balances by period', '各账期余额'],
@@ -41,8 +46,10 @@ export default {
   'business.balances.party': ['Party', '参与方'],
   'business.balances.total': ['Owed in total', '应收合计'],
   'business.balances.own': ['Our balance ({party})', '我方（{party}）余额'],
-  'business.balances.about': ['A party is owed a positive amount, and owes a negative one. Each period stands alone, before payments and without disputed entries. A figure opens its statements.',
-    '正数为该方应收，负数为该方应付。各账期单独计算，未扣除已付款项，不含有异议的账目。点击数字可查看对应的对账单。'],
+  'business.balances.about': [
+    'A party is owed a positive amount, and owes a negative one. Each period stands alone, before payments and without disputed entries. A figure opens its statements.',
+    '正数为该方应收，负数为该方应付。各账期单独计算，未扣除已付款项，不含有异议的账目。点击数字可查看对应的对账单。',
+  ],
 
   'timeline': ['Time line', '流转过程'],
   'timeline.taken': ['{time} later', '用时 {time}'],
@@ -54,5 +61,8 @@ export default {
   'timeline.cut': ['Only the last {n} steps are shown. The history has all changes.', '仅显示最近 {n} 步，全部变更见变更历史。'],
   'timeline.awaited': ['Waiting for {names} to confirm.', '正在等待 {names} 签收。'],
   'timeline.confirmed': ['No delivery waits for a confirmation.', '没有待签收的分发。'],
-  'timeline.unchecked': ['This record has too many deliveries to show all, so others may be open.', '该记录的分发过多，未能全部显示，可能还有未签收的分发。'],
+  'timeline.unchecked': [
+    'This record has too many deliveries to show all, so others may be open.',
+    '该记录的分发过多，未能全部显示，可能还有未签收的分发。',
+  ],
 };

@@ -31,7 +31,11 @@ async function* rowsOfNodes(selections, sinceMs, untilMs, { signal, onProgress }
 }
 
 /** Returns the `results` of comparisons, and `totals` of the rest by node, account, table and kind. */
-export async function loadActivity({ table, account, kind, since_ms: sinceMs = 0, until_ms: untilMs = Infinity }, options, { names, tableOf }) {
+export async function loadActivity(
+  { table, account, kind, since_ms: sinceMs = 0, until_ms: untilMs = Infinity },
+  options,
+  { names, tableOf },
+) {
   const { home } = live.session;
   const hasAll = tableOf(activityTable).all_rows;
   const [{ nodes }, parties] = await Promise.all([get('/v1/nodes'), loadParties()]);
@@ -54,13 +58,17 @@ export async function loadActivity({ table, account, kind, since_ms: sinceMs = 0
 
 const Lines = ({ title, rows, tableOf, columns, children }) => html`
   <${Card} title=${title}>
-    ${rows.length === 0 ? html`<${Empty}>${t('audit.none')}<//>` : html`
+    ${
+      rows.length === 0
+        ? html`<${Empty}>${t('audit.none')}<//>`
+        : html`
       <${Table} rows=${rows.slice(0, maxLines)} columns=${[
         [t('audit.node'), (x) => html`<${PartyName} name=${x.node} />`],
         [t('account'), (x) => html`<${Name}>${x.account}<//>`],
         [t('table'), (x) => html`<${Name}>${titleOf(tableOf(x.subject))}<//>`],
         ...columns,
-      ]} />`}
+      ]} />`
+    }
     ${rows.length > maxLines && html`<footer class="muted">${t('only_first', { n: maxLines })}</footer>`}
     ${children}
   <//>`;
@@ -70,11 +78,14 @@ export function Activity({ parties, results, totals, tableOf, filter: { table, a
   const count = (name) => [t(`audit.count.${name}`), (x) => number(x[name]), 'number'];
   return html`
     ${!tableOf(activityTable).all_rows && html`<p class="notice plain">${t('audit.own_party', live.session)}</p>`}
-    ${kind === 'comparison' && html`
+    ${
+      kind === 'comparison' &&
+      html`
       <${Lines} title=${t('audit.results')} rows=${results} tableOf=${tableOf}
         columns=${[count('rows'), [t('result'), (x) => html`<${Outcome} ...${x} of=${x.result} />`], [t('time'), (x) => time(x.ms)]]}>
         ${idle.length > 0 && html`<footer>${t('audit.not_compared', { names: shortList(idle, maxLines) })}</footer>`}
-      <//>`}
+      <//>`
+    }
     <${Lines} title=${t('audit.totals')} rows=${totals} tableOf=${tableOf}
       columns=${[[t('audit.kind'), (x) => t(`audit.kind.${x.kind}`)], ...counts.map(count), [t('audit.last'), (x) => time(x.ms)]]} />`;
 }

@@ -48,15 +48,23 @@ export const Entries = ({ entries, damaged, next, tableOf, filter }) => html`
   ${damaged > 0 && html`<${Warning}><p>${t('audit.damaged', { n: damaged })} ${!isHosted() && html`<a href="#/audit/verify">${t('audit.verify')}</a>`}</p><//>`}
   ${filter.key && html`<p class="notice plain">${t('audit.key.about')}</p>`}
   <${Card}>
-    ${entries.length === 0 ? html`<${Empty} icon="find" hint=${t('audit.none.hint')}>${t('audit.none')}<//>` : html`
+    ${
+      entries.length === 0
+        ? html`<${Empty} icon="find" hint=${t('audit.none.hint')}>${t('audit.none')}<//>`
+        : html`
       <${Table} rows=${entries} columns=${[
         [t('time'), (x) => time(x.time_ms)],
-        [t('account'), (x) => html`<${Name}>${x.account || t('audit.stranger')}<//><small>${x.address === '*' ? t('audit.addresses') : x.address}</small>`],
+        [
+          t('account'),
+          (x) =>
+            html`<${Name}>${x.account || t('audit.stranger')}<//><small>${x.address === '*' ? t('audit.addresses') : x.address}</small>`,
+        ],
         [t('audit.kind'), (x) => html`<${Request} of=${x} />`, 'wrapped'],
         [t('table'), (x) => html`<${Name}>${titleOf(tableOf(x.table))}<//>`],
         [t('rows'), (x) => x.table && number(x.rows), 'number'],
         [t('audit.decrypted'), (x) => x.decrypted && html`<${Decrypted} table=${tableOf(x.table)} of=${x.decrypted} />`, 'wrapped'],
         [t('result'), (x) => html`<${Outcome} ...${x} of=${x.outcome} />`],
-      ]} />`}
+      ]} />`
+    }
     <${Pager} name="before" next=${next} />
   <//>`;

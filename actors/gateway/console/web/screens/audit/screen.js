@@ -66,8 +66,10 @@ function Filter({ tab, given, catalogue: { names, tableOf }, searchAgain }) {
       <div class="menus">
         ${input('from', t('audit.from'), { type: 'date{}' })}
         ${input('until', t('audit.until'), { type: 'date{}', min: draft.from })}
-        ${Object.entries(periods()).map(([name, days]) => html`
-          <${Chip} pressed=${days.from === draft.from && days.until === draft.until} onClick=${() => search(days)}>${t(`audit.${name}`)}<//>`)}
+        ${Object.entries(periods()).map(
+          ([name, days]) => html`
+          <${Chip} pressed=${days.from === draft.from && days.until === draft.until} onClick=${() => search(days)}>${t(`audit.${name}`)}<//>`,
+        )}
         <button class="primary unprinted">${t('audit.search')}</button>
       </div>
     </form>`;
@@ -86,12 +88,16 @@ function Search({ tab, query }) {
   const given = tab === 'activity' && !query.from && !query.until ? { ...query, ...periods().this_month } : query;
   const [catalogue, setCatalogue] = useState();
   const job = useJob();
-  useLayoutEffect(() => void job.start(async (options) => {
-    const { from, until, account, ...rest } = given;
-    const loaded = await loadCatalogue(given.table);
-    setCatalogue(loaded);
-    return load({ ...rest, account: account?.trim(), since_ms: midnightMs(from, 0), until_ms: midnightMs(until, 1) }, options, loaded);
-  }), []);
+  useLayoutEffect(
+    () =>
+      void job.start(async (options) => {
+        const { from, until, account, ...rest } = given;
+        const loaded = await loadCatalogue(given.table);
+        setCatalogue(loaded);
+        return load({ ...rest, account: account?.trim(), since_ms: midnightMs(from, 0), until_ms: midnightMs(until, 1) }, options, loaded);
+      }),
+    [],
+  );
   return html`
     ${catalogue && html`<${Filter} tab=${tab} given=${given} catalogue=${catalogue} searchAgain=${job.retry} />`}
     <${JobState} of=${job} />

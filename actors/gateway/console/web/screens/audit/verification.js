@@ -39,14 +39,17 @@ function Report({ verified, expired, expiredMs, late, otherBytes, mismatches }) 
       </div>
     </section>
     ${late > 0 && html`<${Warning}>${t('audit.late', { n: late })}<//>`}
-    ${tone === 'bad' && html`
+    ${
+      tone === 'bad' &&
+      html`
       <${Card}>
         <${Table} rows=${mismatches} columns=${[
           [t('audit.file'), (x) => html`<code>${x.file}</code>`],
           [t('state'), (x) => t(`audit.file.${x.problem}`)],
           [t('audit.lines'), (x) => `${number(x.first_line)} – ${number(x.last_line)}`],
         ]} />
-      <//>`}`;
+      <//>`
+    }`;
 }
 
 export function Verification() {

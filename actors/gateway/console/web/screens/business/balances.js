@@ -27,7 +27,10 @@ function queryFor(periods, currency, onlyParty) {
 
 async function load(hasAll, query, options) {
   const [allPeriods, currencyRows, [book]] = await Promise.all([loadPeriods(), rowsOf('settlement.currencies'), rowsOf('settlement.book')]);
-  const first = Math.max(allPeriods.findIndex(({ period }) => period === query.until), 0);
+  const first = Math.max(
+    allPeriods.findIndex(({ period }) => period === query.until),
+    0,
+  );
   const periods = allPeriods.slice(first, first + periodsOnPage);
   const currencies = currencyRows.map(({ currency }) => currency);
   const currency = currencies.includes(query.currency) ? query.currency : book?.currency;
@@ -41,19 +44,26 @@ function Periods({ hasAll, query, periods, currencies, currency, parties, older 
   if (periods.length === 0) return html`<${Card}><${Empty} icon="statements" hint=${t('statements.hint')}>${t('statements.none')}<//><//>`;
   const { home } = live.session;
   // A net of null means that there is no statement, and 0 that the statements cancel out.
-  const cellsOf = (nets, party) => nets.map((net, place) => ({
-    size: Number(magnitude(net ?? 0n)), text: net !== null && money(net, currency), href: to(['statements'], { period: periods[place].period, party }),
-  }));
+  const cellsOf = (nets, party) =>
+    nets.map((net, place) => ({
+      size: Number(magnitude(net ?? 0n)),
+      text: net !== null && money(net, currency),
+      href: to(['statements'], { period: periods[place].period, party }),
+    }));
   // All balances add up to zero, so the total is that of the parties that are owed.
-  const totals = periods.map((_, place) => parties.reduce((sum, { party, nets }) =>
-    ((hasAll ? nets[place] > 0n : party === home) ? sum + (nets[place] ?? 0n) : sum), 0n));
+  const totals = periods.map((_, place) =>
+    parties.reduce((sum, { party, nets }) => ((hasAll ? nets[place] > 0n : party === home) ? sum + (nets[place] ?? 0n) : sum), 0n),
+  );
   const label = hasAll ? t('business.balances.total') : t('business.balances.own', { party: home });
   const volume = ({ cells }) => cells.reduce((sum, { size }) => sum + size, 0);
-  const rows = parties.filter(({ party }) => hasAll || party !== home)
+  const rows = parties
+    .filter(({ party }) => hasAll || party !== home)
     .map(({ party, nets }) => ({ name: party, title: html`<${PartyName} name=${party} />`, cells: cellsOf(nets, party) }))
     .sort((a, b) => volume(b) - volume(a));
   const [names, drawn] = [periods.map(({ period }) => period).reverse(), totals.toReversed()];
-  const choice = currencies.length > 1 && html`
+  const choice =
+    currencies.length > 1 &&
+    html`
     <select aria-label=${t('statement.currency')} value=${currency}
       onChange=${(event) => location.assign(to(['business', 'balances'], { ...query, currency: event.target.value }))}>
       ${currencies.map((name) => html`<option value=${name}>${name}</option>`)}

@@ -14,11 +14,15 @@ import { allRows, Pivot, Report } from './report.js';
 
 const scales = {
   month: {
-    length: 12, title: { year: 'numeric', month: 'long' }, tick: { month: 'short' },
+    length: 12,
+    title: { year: 'numeric', month: 'long' },
+    tick: { month: 'short' },
     start: (today, age) => new Date(today.getFullYear(), today.getMonth() - age),
   },
   day: {
-    length: 30, title: { dateStyle: 'medium' }, tick: { month: 'short', day: 'numeric' },
+    length: 30,
+    title: { dateStyle: 'medium' },
+    tick: { month: 'short', day: 'numeric' },
     start: (today, age) => new Date(today.getFullYear(), today.getMonth(), today.getDate() - age),
   },
 };
@@ -43,17 +47,21 @@ const spanTitle = (scale, { fromMs }) => (fromMs ? time(fromMs, scales[scale].ti
 async function loadCounts({ table, scale, nowMs, endOf, selectionOf }, options) {
   const spans = spansOf(scale, nowMs);
   const cases = spans.flatMap(({ untilMs }, age) => (untilMs ? [`WHEN ${predicate(table, endOf(untilMs))} THEN ${age}`] : [])).reverse();
-  const { rows, height } = await allRows(`WITH selected (party, kind, age) AS (${selectionOf(`CASE ${cases.join(' ')} ELSE 0 END`)})
+  const { rows, height } = await allRows(
+    `WITH selected (party, kind, age) AS (${selectionOf(`CASE ${cases.join(' ')} ELSE 0 END`)})
     SELECT party, kind, ${spans.map((_, age) => `sum(size) FILTER (WHERE age = ${age})`).join(', ')}
-    FROM (SELECT party, kind, age, count(*) AS size FROM selected GROUP BY 1, 2, 3) GROUP BY 1, 2 ORDER BY 1, 2`, options);
+    FROM (SELECT party, kind, age, count(*) AS size FROM selected GROUP BY 1, 2, 3) GROUP BY 1, 2 ORDER BY 1, 2`,
+    options,
+  );
   return { spans, height, groups: rows.map(([party, kind, ...counts]) => ({ party, kind, counts: counts.map(Number) })) };
 }
 
 /** Adds up the groups that a selection has. What it leaves out does not matter. `age` is the place of a span. */
-const countOf = (groups, { party, kind, age }) => groups
-  .filter((group) => group.party === (party ?? group.party) && group.kind === (kind ?? group.kind))
-  .flatMap(({ counts }) => (age === undefined ? counts : counts[age]))
-  .reduce((sum, count) => sum + count, 0);
+const countOf = (groups, { party, kind, age }) =>
+  groups
+    .filter((group) => group.party === (party ?? group.party) && group.kind === (kind ?? group.kind))
+    .flatMap(({ counts }) => (age === undefined ? counts : counts[age]))
+    .reduce((sum, count) => sum + count, 0);
 
 function ScaleChoice({ scale }) {
   const { parts } = currentRoute();
@@ -70,24 +78,38 @@ function ScaleChoice({ scale }) {
 function Counts({ topic, table, scale, spans, groups, columns, stacks, conditionsOf, titleOf }) {
   const [chosen, setChosen] = useState();
   if (groups.length === 0) return html`<${Card}><${Empty}>${t(`${topic}.none`)}<//><//>`;
-  const cellsOf = ({ party, age }, among = groups) => columns.map(([, kind]) => {
-    const size = countOf(among, { party, kind, age });
-    return { size, text: size > 0 && number(size), href: to(['table', table.table], conditionsOf({ party, kind, span: spans[age] ?? {} })) };
-  });
-  const byParty = Array.from(Map.groupBy(groups, ({ party }) => party), ([party, own]) => ({ name: party, title: titleOf(party), cells: cellsOf({ party }, own) }));
+  const cellsOf = ({ party, age }, among = groups) =>
+    columns.map(([, kind]) => {
+      const size = countOf(among, { party, kind, age });
+      return {
+        size,
+        text: size > 0 && number(size),
+        href: to(['table', table.table], conditionsOf({ party, kind, span: spans[age] ?? {} })),
+      };
+    });
+  const byParty = Array.from(
+    Map.groupBy(groups, ({ party }) => party),
+    ([party, own]) => ({ name: party, title: titleOf(party), cells: cellsOf({ party }, own) }),
+  );
   const bySpan = spans.map((span, age) => ({ name: String(age), title: spanTitle(scale, span), cells: cellsOf({ party: chosen, age }) }));
-  const drawn = spans.map((span, age) => ({ ...span, age })).slice(0, -1).reverse();
+  const drawn = spans
+    .map((span, age) => ({ ...span, age }))
+    .slice(0, -1)
+    .reverse();
   const series = stacks.map(([label, appearance, kinds]) => {
     const sizes = drawn.map(({ age }) => kinds.reduce((sum, kind) => sum + countOf(groups, { party: chosen, kind, age }), 0));
     return { label, appearance, sizes, texts: sizes.map(number) };
   });
   const headings = columns.map(([title]) => html`<${Name}>${title}<//>`);
   const choices = html`
-    ${byParty.length > 1 && html`
+    ${
+      byParty.length > 1 &&
+      html`
       <select aria-label=${t(`${topic}.party`)} onChange=${(event) => setChosen(event.target.value || undefined)}>
         <option value="">${t(`${topic}.all`)}</option>
         ${byParty.map(({ name }) => html`<option value=${name}>${name}</option>`)}
-      </select>`}
+      </select>`
+    }
     <${ScaleChoice} scale=${scale} />`;
   return html`
     <${Card} title=${t(`${topic}.over_time`)} actions=${choices}>
@@ -108,16 +130,24 @@ function Counts({ topic, table, scale, spans, groups, columns, stacks, condition
 const statesOf = (table) => typeOf(fieldOf(table.fields, 'state')).choices ?? [];
 
 /** Another contract can have the same name as contracts/library/orders.lua. */
-export const hasOrders = (table) => table.key[0] === 'province' && kindOf(table, 'started') === 'datetime' && statesOf(table).includes('filed');
+export const hasOrders = (table) =>
+  table.key[0] === 'province' && kindOf(table, 'started') === 'datetime' && statesOf(table).includes('filed');
 
 export function Orders({ table, query }) {
   const scale = scaleOf(query);
   const endOf = (ms) => ({ 'started.lte': new Date(ms - 1).toJSON().replace('Z', '999Z') }); // times have microseconds
-  const conditionsOf = ({ party, kind, span: { fromMs, untilMs } }) =>
-    ({ 'province.eq': party, 'state.eq': kind, 'started.gte': fromMs && new Date(fromMs).toJSON(), ...(untilMs && endOf(untilMs)) });
+  const conditionsOf = ({ party, kind, span: { fromMs, untilMs } }) => ({
+    'province.eq': party,
+    'state.eq': kind,
+    'started.gte': fromMs && new Date(fromMs).toJSON(),
+    ...(untilMs && endOf(untilMs)),
+  });
   const selectionOf = (age) => `SELECT province, state, ${age} FROM orders.orders`;
   const load = (nowMs, options) => loadCounts({ table, scale, nowMs, endOf, selectionOf }, options);
-  const [ended, stuck] = [['filed', 'cancelled'], ['rejected', 'failed']];
+  const [ended, stuck] = [
+    ['filed', 'cancelled'],
+    ['rejected', 'failed'],
+  ];
   const active = statesOf(table).filter((state) => !ended.includes(state) && !stuck.includes(state));
   return html`
     ${!table.all_rows && html`<p class="notice warn"><${Icon} name="warn" /><${Name}>${noteText(table, { code: 'own_rows', table: table.table, fields: [] })}<//></p>`}
@@ -133,10 +163,14 @@ export function Orders({ table, query }) {
 export function LateDeliveries({ table, query }) {
   const scale = scaleOf(query);
   const endOf = (ms) => ({ 'deadline_ms.lte': String(ms - 1) });
-  const conditionsAt = (nowMs) => ({ party, kind, span: { fromMs, untilMs } }) => ({
-    'party.eq': party, 'deadline_ms.gte': fromMs,
-    ...(kind === 'open' ? { 'state.eq': 'open', ...endOf(nowMs) } : { 'late.eq': 'true' }), ...(untilMs && endOf(untilMs)),
-  });
+  const conditionsAt =
+    (nowMs) =>
+    ({ party, kind, span: { fromMs, untilMs } }) => ({
+      'party.eq': party,
+      'deadline_ms.gte': fromMs,
+      ...(kind === 'open' ? { 'state.eq': 'open', ...endOf(nowMs) } : { 'late.eq': 'true' }),
+      ...(untilMs && endOf(untilMs)),
+    });
   // Most deliveries are confirmed in time, and indexes skip those. The index of open ones begins with the party.
   const selectionAt = (nowMs) => (age) => `SELECT party, 'open', ${age} FROM distribution.deliveries
     WHERE party IN (SELECT party FROM distribution.inboxes) AND state = 'open' AND deadline_ms < ${nowMs}
@@ -147,6 +181,12 @@ export function LateDeliveries({ table, query }) {
     <${Report} load=${load}>${(data) => html`
       <${Counts} topic="business.late" table=${table} scale=${scale} ...${data} conditionsOf=${conditionsAt(data.nowMs)}
         titleOf=${(party) => html`<a href=${to(['deliveries'], { party })}><${PartyName} name=${party} /></a>`}
-        columns=${[[open, 'open'], [taken, 'taken']]} stacks=${[[taken, 'ended', ['taken']], [open, 'stuck', ['open']]]} />`}
+        columns=${[
+          [open, 'open'],
+          [taken, 'taken'],
+        ]} stacks=${[
+          [taken, 'ended', ['taken']],
+          [open, 'stuck', ['open']],
+        ]} />`}
     <//>`;
 }

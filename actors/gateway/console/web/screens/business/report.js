@@ -12,24 +12,32 @@ const shades = 3;
 /** Returns {rows, height}. A job returns only 1,000 rows, so further ones read the rest at the same height. `query` must have an order. */
 export async function allRows(query, options) {
   const { rows, count, height } = await runSql({ query }, options);
-  while (rows.length < count) rows.push(...(await runSql({ query: `${query}\nLIMIT ${count} OFFSET ${rows.length}`, height }, options)).rows);
+  while (rows.length < count)
+    rows.push(...(await runSql({ query: `${query}\nLIMIT ${count} OFFSET ${rows.length}`, height }, options)).rows);
   return { rows, height };
 }
 
 /** Calls `load(nowMs, options)` once, with the node's time and the options of a job. `children` is a function of its result. */
 export function Report({ load, children }) {
   const job = useQuery();
-  useLayoutEffect(() => void job.start(async (options) => {
-    const { now_ms: nowMs } = await get('/v1/mesh');
-    return { nowMs, ...await load(nowMs, options) };
-  }), []);
+  useLayoutEffect(
+    () =>
+      void job.start(async (options) => {
+        const { now_ms: nowMs } = await get('/v1/mesh');
+        return { nowMs, ...(await load(nowMs, options)) };
+      }),
+    [],
+  );
   return html`
     <${JobState} of=${job} />
-    ${job.data?.height && html`
+    ${
+      job.data?.height &&
+      html`
       <p class="muted as-of">
         ${t('height')} <${BlockLink} height=${job.data.height} /> · ${time(job.data.nowMs)} (<${Name}>${zone()}<//>) · ${t('business.frozen')}
         <button class="quiet unprinted" onClick=${job.retry}>${t('sort.update')}</button>
-      </p>`}
+      </p>`
+    }
     ${job.data && children(job.data)}`;
 }
 
@@ -46,26 +54,34 @@ export function Pivot({ heading, columns, rows, total, isSearchable }) {
   const line = (row) => html`
     <tr key=${row.name} class=${row === total ? 'total' : null}>
       <th scope="row">${row.title}</th>
-      ${row.cells.map(({ size, text, href }, place) => html`
-        <td class="number shade-${row === total || rows.length < 2 ? 0 : Math.floor(shades * size / largest[place])}">
+      ${row.cells.map(
+        ({ size, text, href }, place) => html`
+        <td class="number shade-${row === total || rows.length < 2 ? 0 : Math.floor((shades * size) / largest[place])}">
           ${text ? html`<a href=${href}>${text}</a>` : html`<span class="muted">–</span>`}
-        </td>`)}
+        </td>`,
+      )}
     </tr>`;
   return html`
-    ${isSearchable && rows.length > maxRowsWithoutSearch && html`
+    ${
+      isSearchable &&
+      rows.length > maxRowsWithoutSearch &&
+      html`
       <div class="padded actions">
         <input type="search" aria-label=${t('business.search')} placeholder=${t('business.search')} onInput=${(event) => setSearch(event.target.value)} />
         <small role="status">${t('business.shown', { n: shown.length, count: rows.length })}</small>
-      </div>`}
+      </div>`
+    }
     <div class="scroll pivot" tabindex="0">
       <table>
         <thead>
           <tr>
             <th scope="col">${heading}</th>
-            ${columns.map((title, place) => html`
+            ${columns.map(
+              (title, place) => html`
               <th scope="col" class="number" aria-sort=${place === sortedBy ? 'descending' : null}>
                 <button class="quiet" title=${t('business.sort')} onClick=${() => setSortedBy(place === sortedBy ? undefined : place)}>${title}</button>
-              </th>`)}
+              </th>`,
+            )}
           </tr>
         </thead>
         <tbody>${total && line(total)}${shown.map(line)}</tbody>

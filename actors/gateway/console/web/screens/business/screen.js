@@ -17,7 +17,8 @@ function Parts({ tableOf, wanted, query }) {
     ['orders', Orders, 'orders.orders', hasOrders],
     ['late', LateDeliveries, 'distribution.deliveries'],
     ['balances', Balances, 'settlement.statements'],
-  ].map(([name, Part, table, fits = () => true]) => ({ name, Part, table: tableOf(table), fits }))
+  ]
+    .map(([name, Part, table, fits = () => true]) => ({ name, Part, table: tableOf(table), fits }))
     .filter(({ table, fits }) => table.readable && fits(table));
   const shown = parts.find(({ name }) => name === wanted) ?? parts[0];
   if (!shown) return html`<${Problem} error=${{ code: 'forbidden' }} />`;

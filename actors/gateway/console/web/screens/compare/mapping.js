@@ -37,17 +37,28 @@ export function failedPreconditionOf({ table, rules, where }) {
   return where && (where.value ? faultOf(table.fields[where.field], where.value) : t('compare.need_value', names([where.field])));
 }
 
-function Source({ work: { tables, table, form, preview: { sheets, sheet: read, encoding, fault } } }) {
+function Source({
+  work: {
+    tables,
+    table,
+    form,
+    preview: { sheets, sheet: read, encoding, fault },
+  },
+}) {
   const automatic = (found) => ['', found ? t('compare.found', { found }) : t('compare.automatic')];
   const titles = tables.map((x) => [x.table, titleOf(x) === x.table ? x.table : `${titleOf(x)} (${x.table})`]);
   return html`
     <div class="padded menus">
       <${Menu} label=${t('table')} name="table" value=${table?.table} isOpen=${!table && !fault} options=${table ? titles : [['', t('compare.pick')], ...titles]}
         onPick=${(name) => chooseTable(tables.find((x) => x.table === name))} />
-      ${sheets.length ? html`
-        <${Menu} label=${t('compare.sheet')} name="sheet" value=${form.sheet ?? read ?? sheets[0]} options=${sheets.map(same)} onPick=${(sheet) => chooseForm({ sheet })} />` : html`
+      ${
+        sheets.length
+          ? html`
+        <${Menu} label=${t('compare.sheet')} name="sheet" value=${form.sheet ?? read ?? sheets[0]} options=${sheets.map(same)} onPick=${(sheet) => chooseForm({ sheet })} />`
+          : html`
         <${Menu} label=${t('compare.encoding')} name="encoding" value=${form.encoding} options=${[automatic(!form.encoding && encoding), ...encodings.map(same)]}
-          onPick=${(name) => chooseForm({ encoding: name })} />`}
+          onPick=${(name) => chooseForm({ encoding: name })} />`
+      }
       <${Menu} label=${t('compare.header')} name="header" value=${form.header_row} options=${[automatic(), ...headerRows.map((line) => [line, t('compare.line', { line })])]}
         onPick=${(row) => chooseForm({ header_row: row })} />
       <${Menu} label=${t('compare.last_lines')} name="footer" value=${form.keeps_footers ? 'records' : form.footer_rows}
@@ -62,25 +73,51 @@ function Notation({ table, rule, set }) {
     <${Menu} label=${t(`compare.${name}`)} name=${name} value=${rule[name] ?? options[0][0]} isOpen=${isOpen}
       options=${isOpen ? [['', t('compare.pick')], ...options] : options} onPick=${(value) => set({ [name]: value })} />`;
   if (kind === 'int64' || kind === 'decimal')
-    return [menu('decimal', [['.', '1,234.50'], [',', '1.234,50']]),
-      kind === 'decimal' && menu('decimals', [['0', t('compare.unscaled')], ['2', '1250 → 12.50'], ['3', '1250 → 1.250'], ['4', '1250 → 0.1250']])];
+    return [
+      menu('decimal', [
+        ['.', '1,234.50'],
+        [',', '1.234,50'],
+      ]),
+      kind === 'decimal' &&
+        menu('decimals', [
+          ['0', t('compare.unscaled')],
+          ['2', '1250 → 12.50'],
+          ['3', '1250 → 1.250'],
+          ['4', '1250 → 0.1250'],
+        ]),
+    ];
   if (kind.includes('date'))
-    return [menu('order', ['ymd', 'dmy', 'mdy'].map((x) => [x, t(`compare.${x}`)])),
-      rule.zone && menu('zone', [...new Set([rule.zone, 'UTC', ...Intl.supportedValuesOf('timeZone')])].map(same))];
+    return [
+      menu(
+        'order',
+        ['ymd', 'dmy', 'mdy'].map((x) => [x, t(`compare.${x}`)]),
+      ),
+      rule.zone && menu('zone', [...new Set([rule.zone, 'UTC', ...Intl.supportedValuesOf('timeZone')])].map(same)),
+    ];
   if (kind !== 'one_of' && kind !== 'bool')
     return html`<label class="choice"><input type="checkbox" checked=${Boolean(rule.trim)} onChange=${(event) => set({ trim: event.target.checked })} />${t('compare.trim')}</label>`;
-  const meanings = [['', t('compare.pick')], ...choices.map((x) => [x, kind === 'bool' ? t(`value.${x}`) : choiceOf(table, rule.field, x)])];
-  return rule.values?.filter((x) => x.in_file).map((pair) => html`
+  const meanings = [
+    ['', t('compare.pick')],
+    ...choices.map((x) => [x, kind === 'bool' ? t(`value.${x}`) : choiceOf(table, rule.field, x)]),
+  ];
+  return rule.values
+    ?.filter((x) => x.in_file)
+    .map(
+      (pair) => html`
     <${Menu} label=${html`<${Name}>${t('compare.means', { text: isolated(pair.text) })}<//>`} name="value-${pair.text}" value=${pair.value} options=${meanings} isOpen=${!pair.value}
-      onPick=${(value) => set({ values: rule.values.map((x) => (x === pair ? { ...x, value } : x)) })} />`);
+      onPick=${(value) => set({ values: rule.values.map((x) => (x === pair ? { ...x, value } : x)) })} />`,
+    );
 }
 
 const Sample = ({ table, rule: { field, guessed, sample = {} } }) => html`
   <div class="sample">
     ${guessed && html`<${Badge} tone="warn">${t('compare.guessed')}<//>`}
     ${'value' in sample && html`<small><${Name}>${sample.text}<//> → <span class="shown"><${Name}>${textOf(table, field, sample.value)}<//></span></small>`}
-    ${sample.unfit > 0 && html`
-      <small class="fault">${t('compare.unfit', { n: sample.unfit })} “<${Name}>${sample.unfit_text}<//>” ${t(`row.${sample.unfit_code}`)}</small>`}
+    ${
+      sample.unfit > 0 &&
+      html`
+      <small class="fault">${t('compare.unfit', { n: sample.unfit })} “<${Name}>${sample.unfit_text}<//>” ${t(`row.${sample.unfit_code}`)}</small>`
+    }
   </div>`;
 
 function Column({ column, table, rules }) {
@@ -90,41 +127,61 @@ function Column({ column, table, rules }) {
     <div class="column" data-column=${column}>
       <${Menu} label=${html`<b class="shown"><${Name}>${column}<//></b>`} name="field" value=${rule?.field} onPick=${assign}
         options=${[['', t('compare.ignore')], ...fieldOptions(table, Object.keys(table.fields))]} />
-      ${rule && html`
+      ${
+        rule &&
+        html`
         <div class="menus"><${Notation} table=${table} rule=${rule} set=${(changes) => chooseRules(rules.map((x) => (x === rule ? { ...x, ...changes } : x)))} /></div>
-        <${Sample} table=${table} rule=${rule} />`}
+        <${Sample} table=${table} rule=${rule} />`
+      }
     </div>`;
 }
 
 function Selection({ table, rules, where }) {
-  const names = Object.keys(table.fields).filter((name) => rules.some((x) => x.field === name) && !table.fields[name].includes('encrypted('));
+  const names = Object.keys(table.fields).filter(
+    (name) => rules.some((x) => x.field === name) && !table.fields[name].includes('encrypted('),
+  );
   return html`
     <div class="padded menus">
       <${Menu} label=${t('compare.where')} name="where" value=${where?.field} options=${[['', t('compare.all_rows')], ...fieldOptions(table, names)]}
         onPick=${(field) => update({ where: field ? { field, value: '' } : null })} />
-      ${where && html`
+      ${
+        where &&
+        html`
         <label><small>${t('compare.equals')}</small>
           <${FieldInput} key=${where.field} name="where-value" type=${table.fields[where.field]} value=${where.value}
             choiceText=${(choice) => choiceOf(table, where.field, choice)} onText=${(value) => update({ where: { ...where, value } })} />
-        </label>`}
+        </label>`
+      }
     </div>`;
 }
 
 export function Mapping({ work }) {
-  const { preview: { fault, columns, rows }, table, rules, remember, wasSaved } = work;
-  const cells = columns?.slice(0, maxColumnsShown).map((column, i) => [html`<${Name}>${column}<//>`, (row) => row.cells[i] && html`<${Value} of=${row.cells[i]} />`, 'clipped']);
+  const {
+    preview: { fault, columns, rows },
+    table,
+    rules,
+    remember,
+    wasSaved,
+  } = work;
+  const cells = columns
+    ?.slice(0, maxColumnsShown)
+    .map((column, i) => [html`<${Name}>${column}<//>`, (row) => row.cells[i] && html`<${Value} of=${row.cells[i]} />`, 'clipped']);
   return html`
     ${fault && html`<${Problem} error=${new Failure(fault)} />`}
     <${Card}>
       <${Source} work=${work} />
       ${!fault && html`<${Table} rows=${rows} columns=${[[t('compare.line_number'), (row) => row.line, 'muted'], ...cells]} />`}
     <//>
-    ${!fault && rules && html`
+    ${
+      !fault &&
+      rules &&
+      html`
       <${Card} title=${t('compare.columns')} actions=${wasSaved && html`<${Badge} tone="good">${t('compare.was_saved')}<//>`}>
         ${columns.map((column) => html`<${Column} key=${column} column=${column} table=${table} rules=${rules} />`)}
         <${Selection} ...${work} />
         <footer>
           <label class="choice"><input type="checkbox" name="remember" checked=${remember} onChange=${(event) => update({ remember: event.target.checked })} />${t('compare.remember')}</label>
         </footer>
-      <//>`}`;
+      <//>`
+    }`;
 }

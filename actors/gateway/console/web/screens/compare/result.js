@@ -8,7 +8,11 @@ import { html } from '../../ui.js';
 
 const colon = () => (locale === 'zh-CN' ? '：' : ': ');
 const fieldCause = (cause) => (cause === 'missing in yours' ? t('row.missing_in_file') : t(`cause.${cause}`));
-const declared = (table, fields) => inOrder(table, fields.map((x) => x.field)).map((name) => fields.find((x) => x.field === name));
+const declared = (table, fields) =>
+  inOrder(
+    table,
+    fields.map((x) => x.field),
+  ).map((name) => fields.find((x) => x.field === name));
 
 /** `code` is that of a row of the file, or the result of its operation. */
 export function Reason({ table, column, code, detail }) {
@@ -70,22 +74,42 @@ const sum = (side) => html`${decimal(side.sum)}${side.left_out > 0 && html`<smal
 const Totals = ({ table, totals }) => html`
   <${Card} title=${t('compare.totals')}>
     <${Table} rows=${totals} columns=${[
-      [t('discrepancy.field'), (x) => html`<${Label} owner=${table} name=${x.field} />${x.currency && html` (<${Name}>${x.currency}<//>)`}`],
+      [
+        t('discrepancy.field'),
+        (x) => html`<${Label} owner=${table} name=${x.field} />${x.currency && html` (<${Name}>${x.currency}<//>)`}`,
+      ],
       [t('compare.yours'), (x) => unlessMasked(table, x.field, sum(x.yours)), 'number'],
       [t('compare.chain'), (x) => unlessMasked(table, x.field, sum(x.chain)), 'number'],
-      [t('compare.difference'), (x) => unlessMasked(table, x.field, x.difference === null ? '–'
-        : html`<b class=${/[1-9]/.test(x.difference) ? 'fault' : null}>${decimal(x.difference)}</b>`), 'number'],
+      [
+        t('compare.difference'),
+        (x) =>
+          unlessMasked(
+            table,
+            x.field,
+            x.difference === null ? '–' : html`<b class=${/[1-9]/.test(x.difference) ? 'fault' : null}>${decimal(x.difference)}</b>`,
+          ),
+        'number',
+      ],
     ]} />
   <//>`;
 
 function Causes({ table, result: { causes, different } }) {
   const rest = different - causes.reduce((all, x) => all + x.rows, 0);
-  const text = ({ code, fields }) => (fields.length ? declared(table, fields).map((x) => html`
-    <div><${Label} owner=${table} name=${x.field} />${colon()}${fieldCause(x.cause)}</div>`) : t(`row.${code}`));
+  const text = ({ code, fields }) =>
+    fields.length
+      ? declared(table, fields).map(
+          (x) => html`
+    <div><${Label} owner=${table} name=${x.field} />${colon()}${fieldCause(x.cause)}</div>`,
+        )
+      : t(`row.${code}`);
   return html`
     <${Card} title=${t('compare.causes')}>
       <${Table} rows=${causes} columns=${[
-        [t('compare.cause'), (x) => html`${text(x.cause)}${x.outdated > 0 && html`<small>${t('compare.outdated', { n: x.outdated })}</small>`}`, 'wrapped'],
+        [
+          t('compare.cause'),
+          (x) => html`${text(x.cause)}${x.outdated > 0 && html`<small>${t('compare.outdated', { n: x.outdated })}</small>`}`,
+          'wrapped',
+        ],
         [t('rows'), (x) => number(x.rows), 'number'],
       ]} />
       ${rest > 0 && html`<footer class="muted">${t('compare.more', { n: rest })}</footer>`}
@@ -103,18 +127,22 @@ function Story({ row }) {
 }
 
 /** The fields that differ, with two values each. `of` lists {name, left, right, note}. */
-export const Pairs = ({ table, of, titles }) => of.map(({ name, left, right, note }) => html`
+export const Pairs = ({ table, of, titles }) =>
+  of.map(
+    ({ name, left, right, note }) => html`
   <div class="pair">
     <span><${Label} owner=${table} name=${name} />${note && html`<small>${note}</small>`}</span>
     <span><small>${titles[0]}</small><${Side} table=${table} name=${name} value=${left} /></span>
     <span><small>${titles[1]}</small><${Side} table=${table} name=${name} value=${right} /></span>
-  </div>`);
+  </div>`,
+  );
 
 function Rows({ table, result: { rows, different } }) {
   const pair = (x) => ({ name: x.field, left: x.yours, right: x.chain, note: x.cause !== 'another value' && fieldCause(x.cause) });
   return html`
     <${Card} title=${t('compare.rows')}>
-      ${rows.map((row) => html`
+      ${rows.map(
+        (row) => html`
         <div class="difference">
           <div><${RowKey} table=${table} row=${row} isOnChain=${row.code === 'different' || row.last} /></div>
           <div>
@@ -122,7 +150,8 @@ function Rows({ table, result: { rows, different } }) {
             ${!row.fields.length && html`<${Reason} ...${row} />`}
           </div>
           <div><${Story} row=${row} /></div>
-        </div>`)}
+        </div>`,
+      )}
       ${different > rows.length && html`<footer class="muted">${t('compare.more', { n: different - rows.length })}</footer>`}
     <//>`;
 }

@@ -21,7 +21,9 @@ export function save({ table: { table }, preview: { columns }, rules, remember }
   const own = remember ? [{ table, columns, rules: rules.map(plain) }] : [];
   try {
     localStorage.setItem('mappings', JSON.stringify([...own, ...others].slice(0, maxSaved)));
-  } catch { /* the storage is full; the comparison does not need it */ }
+  } catch {
+    /* the storage is full; the comparison does not need it */
+  }
 }
 
 /** The table of the last such file, or else the only one with its key and the most fields among the columns. */
@@ -29,7 +31,8 @@ export function guessTable(tables, columns) {
   const plain = (text) => text.toLowerCase().replace(/[ _.-]/g, '');
   const titles = new Set(columns.flatMap((x) => [x, x.replace(/ \([^(]*\)$/, '')]).map(plain)); // exports name the time zone
   const score = (table) => {
-    const has = (name) => [name, ...Object.values(Object.hasOwn(table.labels ?? {}, name) ? table.labels[name] : {})].some((x) => titles.has(plain(x)));
+    const has = (name) =>
+      [name, ...Object.values(Object.hasOwn(table.labels ?? {}, name) ? table.labels[name] : {})].some((x) => titles.has(plain(x)));
     return table.key.every(has) ? Object.keys(table.fields).filter(has).length : 0;
   };
   const most = Math.max(1, ...tables.map(score));

@@ -43,25 +43,35 @@ export function Compare() {
     save(work);
     compare();
   };
-  const actions = result ? html`
+  const actions = result
+    ? html`
     <button disabled=${isBusy} onClick=${() => update({ result: null, failed: null })}>${t('compare.change')}</button>
-    <button disabled=${isBusy} onClick=${compare}>${t('compare.again')}</button>` : html`
+    <button disabled=${isBusy} onClick=${compare}>${t('compare.again')}</button>`
+    : html`
     <button class="primary" disabled=${isBusy || !checked || Boolean(failedPrecondition)} onClick=${begin}>${t('compare.start')}</button>`;
   return html`
     <${Page} title=${t('compare.title')} about=${html`<${Name}>${file.name}<//> · ${size(file.size)}`} actions=${actions}>
       ${failed && html`<${Failed} ...${failed} />`}
       ${failedPrecondition && html`<p class="notice warn" role="status" translate=${false}>${failedPrecondition}</p>`}
-      ${encrypted.length > 0 && html`
+      ${
+        encrypted.length > 0 &&
+        html`
         <div class="notice plain unprinted">
           <${Icon} name="encrypted" />
           <span class="grow">${t(result ? 'reveal.compared' : 'reveal.compare', { names: list(encrypted.map((name) => `“${isolated(labelOf(table, name))}”`)) })}</span>
           ${result && html`<button onClick=${() => setUnmasked(unmasked !== result && result)}>${t(unmasked === result ? 'reveal.hide' : 'reveal.compared.show')}</button>`}
-        </div>`}
-      ${result ? html`
+        </div>`
+      }
+      ${
+        result
+          ? html`
         <${Verdict} table=${table} result=${result} where=${pinned.where} />
         <${Steps} work=${{ ...work, table }} />
-        ${step !== 'store' && html`<${Findings} table=${table} result=${result} />`}` : preview && html`
-        <fieldset class="whole" disabled=${running?.name === 'compare'}><${Mapping} work=${work} /></fieldset>`}
+        ${step !== 'store' && html`<${Findings} table=${table} result=${result} />`}`
+          : preview &&
+            html`
+        <fieldset class="whole" disabled=${running?.name === 'compare'}><${Mapping} work=${work} /></fieldset>`
+      }
       ${!result && !running && (preview?.fault || !preview) && html`<${DropZone} />`}
       ${running && html`<${Progress} ...${work} />`}
     <//>`;

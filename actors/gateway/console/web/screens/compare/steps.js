@@ -20,7 +20,11 @@ const once = (action) => (event) => event.detail > 1 || action();
 
 function save(file, kind) {
   proceed(kind, 'compare', { download: kind }, (saved) => {
-    download([bytesOf(saved)], `${file.name.replace(/\.\w+$/, '')}-${t(`compare.file.${kind}`)}.${saved.name.split('.').pop()}`, 'application/octet-stream');
+    download(
+      [bytesOf(saved)],
+      `${file.name.replace(/\.\w+$/, '')}-${t(`compare.file.${kind}`)}.${saved.name.split('.').pop()}`,
+      'application/octet-stream',
+    );
     return kind === 'corrections' && { corrections: { changed: saved.changed, added: saved.added } };
   });
 }
@@ -33,13 +37,19 @@ function Ask({ work: { result, table, running, asked }, parties }) {
   const submit = (event) => {
     event.preventDefault();
     const { party, days } = event.target.elements;
-    proceed('ask', 'ask', { node: party.value, days: days.value, attach: event.submitter.name === 'attach' }, (answer) => ({ asked: answer }));
+    proceed('ask', 'ask', { node: party.value, days: days.value, attach: event.submitter.name === 'attach' }, (answer) => ({
+      asked: answer,
+    }));
   };
   const needsPartner = asked && Boolean(asked.left_out.no_other_node ?? asked.left_out.not_explained);
-  const done = asked && html`
+  const done =
+    asked &&
+    html`
     <${Card} title=${t('ask.done', { n: asked.discrepancies.length })}>
-      ${asked.discrepancies.map((x) => html`
-        <${Line} href=${to(['discrepancy', x.id])} note=${t('ask.asked', x)}><${Name}>${causeOf({ ...x, from: home }, table)}<//><//>`)}
+      ${asked.discrepancies.map(
+        (x) => html`
+        <${Line} href=${to(['discrepancy', x.id])} note=${t('ask.asked', x)}><${Name}>${causeOf({ ...x, from: home }, table)}<//><//>`,
+      )}
       <${NotAsked} ...${asked} />
     <//>`;
   if (asked && !needsPartner) return done;
@@ -52,8 +62,10 @@ function Ask({ work: { result, table, running, asked }, parties }) {
           <label><small>${t('discrepancy.to')}</small>
             <select name="party">
               <option value="">${t('ask.authors')}</option>
-              ${[...new Set([...suggested, ...partners])].map((party) => html`
-                <option key=${party} value=${party} defaultSelected=${suggested.length === 1 && suggested[0] === party}>${party}</option>`)}
+              ${[...new Set([...suggested, ...partners])].map(
+                (party) => html`
+                <option key=${party} value=${party} defaultSelected=${suggested.length === 1 && suggested[0] === party}>${party}</option>`,
+              )}
             </select>
           </label>
           <label><small>${t('deadline')}</small>
@@ -78,8 +90,10 @@ function AskAnyParty({ work }) {
   return html`<${Loaded} from=${loaded}>${(parties) => html`<${Ask} work=${work} parties=${parties} />`}<//>`;
 }
 
-const NotAsked = ({ left_out: leftOut, not_attached: notAttached }) => [...Object.entries(leftOut), ['not_attached', notAttached]]
-  .map(([why, n]) => n > 0 && html`<footer class="muted">${t(`ask.${why}`, { n })}</footer>`);
+const NotAsked = ({ left_out: leftOut, not_attached: notAttached }) =>
+  [...Object.entries(leftOut), ['not_attached', notAttached]].map(
+    ([why, n]) => n > 0 && html`<footer class="muted">${t(`ask.${why}`, { n })}</footer>`,
+  );
 
 const tones = { changed: 'good', new: 'good', unchanged: 'plain', conflict: 'warn', refused: 'bad' };
 
@@ -90,9 +104,15 @@ function Change({ table, row, tense }) {
     <div class="difference">
       <div><${RowKey} table=${table} row=${row} isOnChain=${!isNew || row.effect === 'conflict' || (tense === 'stored' && row.effect === 'new')} /></div>
       <div>
-        ${isNew ? names.map((name, i) => html`
-          ${i > 0 && ' · '}<span class="muted"><${Label} owner=${table} name=${name} /></span> <${Side} table=${table} name=${name} value=${row.after[name]} />`) : html`
-          <${Pairs} table=${table} of=${names.map((name) => ({ name, left: row.before[name], right: row.after[name] }))} titles=${[t('store.before'), t('store.after')]} />`}
+        ${
+          isNew
+            ? names.map(
+                (name, i) => html`
+          ${i > 0 && ' · '}<span class="muted"><${Label} owner=${table} name=${name} /></span> <${Side} table=${table} name=${name} value=${row.after[name]} />`,
+              )
+            : html`
+          <${Pairs} table=${table} of=${names.map((name) => ({ name, left: row.before[name], right: row.after[name] }))} titles=${[t('store.before'), t('store.after')]} />`
+        }
         ${row.effect === 'refused' && html`<div><${Reason} ...${row} table=${table} /></div>`}
       </div>
       <div>
@@ -107,7 +127,9 @@ function Store({ work: { table, running, plan, stored } }) {
   const tense = stored ? 'stored' : 'plan';
   const open = counts.changed + counts.new;
   const unlisted = Object.values(counts).reduce((a, b) => a + b) - rows.length;
-  const parts = Object.keys(tones).filter((effect) => counts[effect]).map((effect) => t(`${tones[effect] === 'good' ? tense : 'plan'}.${effect}`, { n: counts[effect] }));
+  const parts = Object.keys(tones)
+    .filter((effect) => counts[effect])
+    .map((effect) => t(`${tones[effect] === 'good' ? tense : 'plan'}.${effect}`, { n: counts[effect] }));
   const confirm = () => proceed('store', 'store', { confirm: digest }, (done) => ({ stored: done }));
   return html`
     <${Card} title=${t(tense)}>
@@ -115,9 +137,13 @@ function Store({ work: { table, running, plan, stored } }) {
         <p role="status"><b>${parts.length ? list(parts) : t('plan.nothing')}</b></p>
         <p class="muted">${!stored && t('plan.about')} ${kept > 0 && t('plan.kept', { n: kept })}</p>
         <div class="actions">
-          ${stored ? html`<button class="primary" disabled=${Boolean(running)} onClick=${once(compare)}>${t('compare.again')}</button>` : html`
+          ${
+            stored
+              ? html`<button class="primary" disabled=${Boolean(running)} onClick=${once(compare)}>${t('compare.again')}</button>`
+              : html`
             <button class="primary" disabled=${Boolean(running) || !open} onClick=${once(confirm)}>${t('plan.confirm', { n: open })}</button>
-            <button disabled=${Boolean(running)} onClick=${close}>${t('close')}</button>`}
+            <button disabled=${Boolean(running)} onClick=${close}>${t('close')}</button>`
+          }
         </div>
       </div>
       ${rows.map((row) => html`<${Change} table=${table} row=${row} tense=${tense} />`)}

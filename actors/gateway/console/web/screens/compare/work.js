@@ -36,8 +36,12 @@ async function start(name, task) {
   const ifCurrent = (changes) => work.running === running && update(changes);
   const { file, form } = work;
   const reveals = name !== 'preview' && encryptedFields(work).length > 0;
-  const job = (kind, request) => runJob(kind, { name: file.name, ...form, ...request },
-    { file: work.content, reveals, signal: running.abort.signal, onProgress: (progress) => ifCurrent({ progress }) });
+  const job = (kind, request) =>
+    runJob(
+      kind,
+      { name: file.name, ...form, ...request },
+      { file: work.content, reveals, signal: running.abort.signal, onProgress: (progress) => ifCurrent({ progress }) },
+    );
   update({ running, progress: null, failed: null });
   try {
     ifCurrent({ ...(await task(job)), running: null });
@@ -49,7 +53,10 @@ async function start(name, task) {
 /** A copy of the file, so that all jobs read the same bytes, even if it is saved again meanwhile. */
 async function load(own) {
   const [bytes, contracts, tables] = await Promise.all([
-    own.file.arrayBuffer().catch(() => Promise.reject(new Failure({ code: 'unreadable_file' }))), get('/v1/contracts'), get('/v1/tables')]);
+    own.file.arrayBuffer().catch(() => Promise.reject(new Failure({ code: 'unreadable_file' }))),
+    get('/v1/contracts'),
+    get('/v1/tables'),
+  ]);
   const builtin = contracts.filter((x) => x.builtin).flatMap((x) => x.tables);
   Object.assign(own, { content: new Blob([bytes]), tables: tables.filter((x) => x.readable && !builtin.includes(x.table)) });
 }
@@ -90,7 +97,15 @@ export function compare() {
   start('compare', async (job) => {
     const result = await job('compare', request);
     const secret = crypto.getRandomValues(new Uint32Array(4)).join();
-    return { result, pinned: { ...request, height: result.height, secret }, step: null, asked: null, plan: null, stored: null, corrections: null };
+    return {
+      result,
+      pinned: { ...request, height: result.height, secret },
+      step: null,
+      asked: null,
+      plan: null,
+      stored: null,
+      corrections: null,
+    };
   });
 }
 

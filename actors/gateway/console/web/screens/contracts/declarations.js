@@ -25,15 +25,29 @@ export async function loadRights({ contract, digest, builtin }) {
 
 function Content({ table, name }) {
   const { kind, choices, optional } = typeOf(table.fields[name]);
-  const marks = { key: table.key.includes(name), optional, encrypted: isEncrypted(table.fields[name]), personal: table.personal?.includes(name) };
+  const marks = {
+    key: table.key.includes(name),
+    optional,
+    encrypted: isEncrypted(table.fields[name]),
+    personal: table.personal?.includes(name),
+  };
   return html`
-    ${choices ? html`<${Name}>${list(choices.map((choice) => isolated(choiceOf(table, name, choice))), 'narrow')}<//>`
-      : t(['list', 'datetime'].includes(kind) ? `contract.type.${kind}` : `type.${kind}`)}
-    ${Object.keys(marks).filter((mark) => marks[mark]).map((mark) => html` <${Badge}>${t(`contract.field.${mark}`)}<//>`)}`;
+    ${
+      choices
+        ? html`<${Name}>${list(
+            choices.map((choice) => isolated(choiceOf(table, name, choice))),
+            'narrow',
+          )}<//>`
+        : t(['list', 'datetime'].includes(kind) ? `contract.type.${kind}` : `type.${kind}`)
+    }
+    ${Object.keys(marks)
+      .filter((mark) => marks[mark])
+      .map((mark) => html` <${Badge}>${t(`contract.field.${mark}`)}<//>`)}`;
 }
 
 /** The label, followed by the name that programs use. */
-const Title = ({ owner, name }) => html`<${Name}>${titleOf(owner, name)}<//> ${titleOf(owner, name) !== name && html`<code class="muted">${name}</code>`}`;
+const Title = ({ owner, name }) =>
+  html`<${Name}>${titleOf(owner, name)}<//> ${titleOf(owner, name) !== name && html`<code class="muted">${name}</code>`}`;
 
 const TableCard = ({ table, rights }) => html`
   <${Card} title=${html`<${Title} owner=${table} name=${table.table} />`} actions=${html`
@@ -66,7 +80,11 @@ const builtinActions = ({ contract, actions }) => html`
 /** `tables` are those that the node describes to this account. The source has all, but we do not show the others. */
 export function Declarations({ contract, tables, parties }) {
   const [{ declared, error }, setState] = useState({});
-  const load = () => loadRights(contract).then((found) => setState({ declared: found }), (failure) => setState({ error: failure }));
+  const load = () =>
+    loadRights(contract).then(
+      (found) => setState({ declared: found }),
+      (failure) => setState({ error: failure }),
+    );
   useLayoutEffect(() => void load(), []);
   if (!declared && !error) return html`<p class="loading" aria-busy="true">${t('loading')}</p>`;
 
@@ -81,11 +99,18 @@ export function Declarations({ contract, tables, parties }) {
       ${error && html`<${Problem} error=${error} retry=${load}>${t('contract.no_rights')}<//>`}
       ${tables.map((table) => html`<${TableCard} table=${table} rights=${rightsOf('table', table.table)} />`)}
       ${otherTables > 0 && html`<p class="muted">${t('contract.other_tables', { n: otherTables })}</p>`}
-      ${hasActions && html`
+      ${
+        hasActions &&
+        html`
         <${Card} title=${t('call')}>
-          ${contract.builtin ? builtinActions(contract) : html`
+          ${
+            contract.builtin
+              ? builtinActions(contract)
+              : html`
             ${contract.actions.map((action) => html`<${DeclaredAction} action=${action} rights=${rightsOf('action', action.action)} />`)}
-            <footer class="muted">${t('contract.actions.about')}</footer>`}
-        <//>`}
+            <footer class="muted">${t('contract.actions.about')}</footer>`
+          }
+        <//>`
+      }
     </div>`;
 }

@@ -15,10 +15,12 @@ import { loadVersions, Since, Versions } from './versions.js';
 const pauseMs = 5000; // contracts rarely change
 
 const titleOfContract = ({ contract, builtin }) => (builtin ? `${t(`builtin.contract.${contract}`)} (${contract})` : contract);
-const State = ({ contract }) => html`<${Badge} tone=${contract.state === 'frozen' ? 'warn' : 'good'}>${t(`contract.${contract.state}`)}<//>`;
+const State = ({ contract }) =>
+  html`<${Badge} tone=${contract.state === 'frozen' ? 'warn' : 'good'}>${t(`contract.${contract.state}`)}<//>`;
 const tablesOf = (contract, tables) => tables.filter(({ table }) => contract.tables.includes(table));
 
-const InProgress = ({ proposals }) => proposals.length > 0 && html`<${Card} title=${t('contracts.proposed')}>${proposals.map(proposalLine)}<//>`;
+const InProgress = ({ proposals }) =>
+  proposals.length > 0 && html`<${Card} title=${t('contracts.proposed')}>${proposals.map(proposalLine)}<//>`;
 
 async function loadContracts() {
   const [contracts, tables, proposals] = await Promise.all([get('/v1/contracts'), get('/v1/tables'), loadProposals()]);
@@ -27,12 +29,20 @@ async function loadContracts() {
 
 export function Contracts() {
   const loaded = useLoad(loadContracts, undefined, pauseMs);
-  const lines = ({ contracts, tables }, builtin) => contracts.filter((contract) => contract.builtin === builtin).map((contract) => html`
+  const lines = ({ contracts, tables }, builtin) =>
+    contracts
+      .filter((contract) => contract.builtin === builtin)
+      .map(
+        (contract) => html`
     <${Line} href=${to(['contract', contract.contract])}
-      note=${list(tablesOf(contract, tables).map((table) => isolated(titleOf(table, table.table.split('.')[1]))), 'narrow')}
+      note=${list(
+        tablesOf(contract, tables).map((table) => isolated(titleOf(table, table.table.split('.')[1]))),
+        'narrow',
+      )}
       end=${!builtin && html`<small>${t('version', contract)}</small><${State} contract=${contract} />`}>
       <b><${Name}>${titleOfContract(contract)}<//></b>
-    <//>`);
+    <//>`,
+      );
   return html`
     <${Page} title=${t('contracts')} about=${t('contracts.about')}>
       <${Loaded} from=${loaded}>${(data) => html`
@@ -69,18 +79,25 @@ function Summary({ contract, versions }) {
 }
 
 function Source({ name, digest }) {
-  const loaded = useLoad(async () => {
-    const present = await get(`/v1/contracts/${encodeURIComponent(name)}`);
-    if (!digest || digest === present.digest) return present;
-    const [earlier] = await rowsOf('mesh.versions', { contract: name, digest });
-    return earlier ? { ...earlier, source: await sourceOf(name, digest) } : {};
-  }, undefined, pauseMs);
+  const loaded = useLoad(
+    async () => {
+      const present = await get(`/v1/contracts/${encodeURIComponent(name)}`);
+      if (!digest || digest === present.digest) return present;
+      const [earlier] = await rowsOf('mesh.versions', { contract: name, digest });
+      return earlier ? { ...earlier, source: await sourceOf(name, digest) } : {};
+    },
+    undefined,
+    pauseMs,
+  );
   return html`
-    <${Loaded} from=${loaded}>${(shown) => (!shown.source ? html`<${Card}><${Empty}>${t('find.none')}<//><//>` : html`
+    <${Loaded} from=${loaded}>${(shown) =>
+      !shown.source
+        ? html`<${Card}><${Empty}>${t('find.none')}<//><//>`
+        : html`
       <${Card} title=${t('contract.source', shown)}>
         <${Facts} of=${[[t('proposal.digest'), html`<code>${shown.digest}</code>`]]} />
         <${WholeSource} source=${shown.source} />
-      <//>`)}
+      <//>`}
     <//>`;
 }
 

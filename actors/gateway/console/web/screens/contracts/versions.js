@@ -19,7 +19,8 @@ const broughtVersion = ({ kind, state }) => state === 'accepted' && (kind === 'i
  * mesh.versions has one row for each source, which a rollback overwrites. So only the proposals have the whole history.
  */
 export async function loadVersions(contract, proposals) {
-  const versions = proposals.filter(broughtVersion)
+  const versions = proposals
+    .filter(broughtVersion)
     .map((proposal) => ({ version: proposal.version, digest: proposal.digest, height: Number(proposal.decided_height), proposal }))
     .sort((a, b) => b.height - a.height);
   if (versions.length === 0) return [{ version: contract.version, digest: contract.digest, height: 0 }];
@@ -42,7 +43,11 @@ function Votes({ proposal }) {
     <${Loaded} from=${loaded}>${(votes) => html`
       <${Table} rows=${votes.toSorted((a, b) => a.time_ms - b.time_ms)} columns=${[
         [t('proposal.node'), ({ node }) => html`<${PartyName} name=${node} />`],
-        [t('proposal.vote'), (vote) => html`<${Vote} of=${vote} />${vote.reason && html`<small><${Value} of=${vote.reason} /></small>`}`, 'wrapped'],
+        [
+          t('proposal.vote'),
+          (vote) => html`<${Vote} of=${vote} />${vote.reason && html`<small><${Value} of=${vote.reason} /></small>`}`,
+          'wrapped',
+        ],
         [t('author'), ({ account }) => html`<${AccountName} name=${account} />`, 'wide'],
         [t('time'), (vote) => time(vote.time_ms), 'wrapped'],
       ]} />`}
@@ -70,13 +75,18 @@ export function Versions({ contract, versions, proposals, from }) {
   const others = proposals.filter((proposal) => hasEnded(proposal) && !broughtVersion(proposal));
   return html`
     <div class="cards declared">
-      ${versions.slice(first, end).map((version) => html`
-        <${Version} key=${version.proposal?.id ?? 'genesis'} contract=${contract.contract} isPresent=${version === versions[0]} ...${version} />`)}
+      ${versions.slice(first, end).map(
+        (version) => html`
+        <${Version} key=${version.proposal?.id ?? 'genesis'} contract=${contract.contract} isPresent=${version === versions[0]} ...${version} />`,
+      )}
       <${Pager} name="from" next=${end < versions.length && end} />
-      ${others.length > 0 && html`
+      ${
+        others.length > 0 &&
+        html`
         <${Card} title=${t('contract.other_proposals')}>
           ${others.slice(0, maxOtherProposals).map(proposalLine)}
           ${others.length > maxOtherProposals && html`<footer class="muted">${t('only_first', { n: maxOtherProposals })}</footer>`}
-        <//>`}
+        <//>`
+      }
     </div>`;
 }

@@ -22,7 +22,10 @@ export function Cuts({ of: pairs }) {
   const [measured, setMeasured] = useState('[]');
   function measure() {
     const nodes = overlay.current.parentNode.querySelectorAll('[data-node]');
-    const boxOf = (name) => Array.from(nodes).find((node) => node.dataset.node === name)?.getBoundingClientRect();
+    const boxOf = (name) =>
+      Array.from(nodes)
+        .find((node) => node.dataset.node === name)
+        ?.getBoundingClientRect();
     const ends = (pairs.length > maxLines ? [] : pairs).map((pair) => pair.map(boxOf)).filter((boxes) => boxes.every(Boolean));
     // As a text, so that equal curves cause no further rendering.
     setMeasured(JSON.stringify(ends.map((boxes) => curveBetween(boxes, overlay.current.getBoundingClientRect()))));
@@ -35,8 +38,10 @@ export function Cuts({ of: pairs }) {
   }, [pairs]);
   return html`
     <svg class="cuts" ref=${overlay} aria-hidden="true">
-      ${JSON.parse(measured).map(([from, ...rest]) => html`
+      ${JSON.parse(measured).map(
+        ([from, ...rest]) => html`
         <path class="cut" d="M${from}C${rest.join(' ')}" />
-        ${[from, rest[2]].map((end) => html`<g transform="translate(${end})"><circle r="6" /><path d="M-2.2-2.2l4.4 4.4m0-4.4l-4.4 4.4" /></g>`)}`)}
+        ${[from, rest[2]].map((end) => html`<g transform="translate(${end})"><circle r="6" /><path d="M-2.2-2.2l4.4 4.4m0-4.4l-4.4 4.4" /></g>`)}`,
+      )}
     </svg>`;
 }

@@ -20,7 +20,12 @@ const arrows = { sends: 'M8 4.5v7M5.7 6.7L8 4.4l2.3 2.3', receives: 'M8 4.5v7M5.
 /** With `isDirected`, a copy that is in step has arrows for what it `sends` and `receives`. */
 export function CopyMark({ of: copy, isDirected }) {
   const shape = copy.kind === 'database' ? 'database' : 'file';
-  const directions = isDirected && Object.keys(arrows).filter((name) => copy[name]).map((name) => arrows[name]).join('');
+  const directions =
+    isDirected &&
+    Object.keys(arrows)
+      .filter((name) => copy[name])
+      .map((name) => arrows[name])
+      .join('');
   return html`
     <svg class="mark ${signs[copy.state] ? 'solid' : 'soft'}" viewBox="0 0 16 16" aria-hidden="true">
       <path d=${outlines[shape]} /><path d=${signs[copy.state] ?? (directions || details[shape])} />
@@ -30,9 +35,13 @@ export function CopyMark({ of: copy, isDirected }) {
 /** A party is a dot. Under a contract, its upper half says what it may write, and its lower half what it may read. */
 export const PartyMark = ({ role }) => html`
   <svg class="mark party" viewBox="0 0 16 16" aria-hidden="true">
-    ${!role ? html`<circle cx="8" cy="8" r="3.6" />`
-      : role.write === 'none' && role.read === 'none' ? html`<path class="outside" d="M5.5 8h5" />`
-        : html`<path class=${role.write} d="M3 6.7L8 1.7l5 5z" /><path class=${role.read} d="M3 9.3l5 5 5-5z" />`}
+    ${
+      !role
+        ? html`<circle cx="8" cy="8" r="3.6" />`
+        : role.write === 'none' && role.read === 'none'
+          ? html`<path class="outside" d="M5.5 8h5" />`
+          : html`<path class=${role.write} d="M3 6.7L8 1.7l5 5z" /><path class=${role.read} d="M3 9.3l5 5 5-5z" />`
+    }
   </svg>`;
 
 export const CutMark = () => html`

@@ -15,13 +15,17 @@ const maxNamedPeers = 2;
 
 const toParty = ({ party }) => to(['partner', party]);
 const toneIn = (view, copy) => (view.areCopiesCurrent ? toneOfCopy(copy) : 'plain');
-const directionOf = ({ sends, receives }) => (sends || receives) && t(`picture.${sends && receives ? 'both' : sends ? 'sends' : 'receives'}`);
+const directionOf = ({ sends, receives }) =>
+  (sends || receives) && t(`picture.${sends && receives ? 'both' : sends ? 'sends' : 'receives'}`);
 // "Unknown" alone would not tell a process that has ended from one that we cannot hear.
-const stateText = (copy, view) => (['silent', 'stopped'].includes(copy.cause) ? t(`picture.${copy.cause}`) : conditionText(copy, view.nowMs));
+const stateText = (copy, view) =>
+  ['silent', 'stopped'].includes(copy.cause) ? t(`picture.${copy.cause}`) : conditionText(copy, view.nowMs);
 const factsOf = (copy, view) => [stateText(copy, view), view.isDirected && directionOf(copy)].filter(Boolean);
 
 function describe({ party, display_name, role, state }) {
-  const rights = Object.entries(role ?? {}).filter(([, extent]) => extent !== 'none').map(([right, extent]) => t(`picture.${right}.${extent}`));
+  const rights = Object.entries(role ?? {})
+    .filter(([, extent]) => extent !== 'none')
+    .map(([right, extent]) => t(`picture.${right}.${extent}`));
   return clauses([
     display_name ? `${party} (${display_name})` : party,
     ...(state === 'suspended' ? [t('party.state.suspended')] : []),
@@ -39,7 +43,9 @@ function Copy({ of: copy, view }) {
     </a>`;
 }
 
-const Copies = ({ of: party, view }) => party.copies.length > 0 && html`
+const Copies = ({ of: party, view }) =>
+  party.copies.length > 0 &&
+  html`
   <div class="copies-of">${party.copies.map((copy) => html`<${Copy} key=${toCopy(copy)} of=${copy} view=${view} />`)}</div>`;
 
 const PartyLink = ({ of: party, hasMark, hasName, view }) => html`
@@ -61,10 +67,12 @@ function CopyNotes({ parties, view }) {
   const copies = parties.flatMap((party) => party.copies).filter((copy) => !isInStep(copy) && copy.cause !== 'node_silent');
   copies.sort((a, b) => a.rank - b.rank);
   return html`
-    ${copies.slice(0, maxNotes).map((copy) => html`
+    ${copies.slice(0, maxNotes).map(
+      (copy) => html`
       <a key=${toCopy(copy)} class="note ${toneOfCopy(copy)} ${copy.party === parties[0].party ? 'own' : ''}" href=${toCopy(copy)}>
         <span><b translate=${false}>${copy.party === parties[0].party ? copy.name : copy.party}</b> <span>${stateText(copy, view)}</span></span>
-      </a>`)}
+      </a>`,
+    )}
     ${copies.length > maxNotes && html`<a class="note plain" href="#/copies">${t('picture.more', { n: copies.length - maxNotes })}</a>`}`;
 }
 
@@ -79,20 +87,28 @@ export function Node({ of: party, hosted, namesHosted, view }) {
           <${PartyLink} of=${party} hasMark=${party.role} hasName view=${view} />
           <${Copies} of=${party} view=${view} />
         </div>
-        ${Array.from(Map.groupBy(hosted, ({ tier }) => tier), ([tier, members]) => html`
+        ${Array.from(
+          Map.groupBy(hosted, ({ tier }) => tier),
+          ([tier, members]) => html`
           <div class="guests ${namesHosted ? 'named' : ''}">
             ${(tier !== party.tier || view.isDetailed) && html`<small>${t('picture.hosts', { tier: t(`tier.${tier}`) })}</small>`}
-            ${members.map((member) => html`
+            ${members.map(
+              (member) => html`
               <div key=${member.party} class="guest">
                 <${PartyLink} of=${member} hasMark hasName=${namesHosted} view=${view} /><${Copies} of=${member} view=${view} />
-              </div>`)}
-          </div>`)}
+              </div>`,
+            )}
+          </div>`,
+        )}
         ${(tone !== 'good' || !health.voter) && html`<p class="note state"><${Icon} name=${tone} /><span>${state}</span></p>`}
-        ${lostPeers.length > 0 && html`
+        ${
+          lostPeers.length > 0 &&
+          html`
           <p class="note bad">
             ${view.isDetailed && html`<${CutMark} />`}
             <span>${lostPeers.length > maxNamedPeers ? t('picture.cut.many', { n: lostPeers.length }) : t('picture.cut', { names: list(lostPeers) })}</span>
-          </p>`}
+          </p>`
+        }
         ${!view.isDetailed && view.areCopiesCurrent && html`<${CopyNotes} parties=${[party, ...hosted]} view=${view} />`}
       </div>
     </li>`;

@@ -26,17 +26,22 @@ const legendTones = { in_step: 'good', behind: 'warn', unknown: 'warn', waiting:
 function useQuery() {
   const [, update] = useState();
   const { query } = currentRoute();
-  return [query, (changes) => {
-    history.replaceState(null, '', to(['mesh'], { ...query, ...changes }));
-    update({});
-  }];
+  return [
+    query,
+    (changes) => {
+      history.replaceState(null, '', to(['mesh'], { ...query, ...changes }));
+      update({});
+    },
+  ];
 }
 
 /** Under a contract, only the copies that have it, in the condition of that contract. `rank` is lowest for the worst. */
 function shownCopies({ data, current }, contract) {
   return (data?.copies ?? []).flatMap((copy, rank) => {
     const condition = contract ? copy.contracts.find((part) => part.contract === contract.contract) : copy;
-    return condition ? { ...condition, party: copy.party, kind: copy.kind, name: copy.name, rank, ...(!current && { state: 'unknown', cause: 'none' }) } : [];
+    return condition
+      ? { ...condition, party: copy.party, kind: copy.kind, name: copy.name, rank, ...(!current && { state: 'unknown', cause: 'none' }) }
+      : [];
   });
 }
 
@@ -50,15 +55,24 @@ function holdersText(holders, parties) {
 
 /** Explains the symbols of a contract, and says who has each. */
 function Roles({ parties, copies }) {
-  const rights = ['write', 'read'].flatMap((right) => ['all', 'own'].map((extent) => {
-    const holders = parties.filter(({ role }) => role?.[right] === extent);
-    return holders.length > 0 && html`
+  const rights = ['write', 'read'].flatMap((right) =>
+    ['all', 'own'].map((extent) => {
+      const holders = parties.filter(({ role }) => role?.[right] === extent);
+      return (
+        holders.length > 0 &&
+        html`
       <li><${PartyMark} role=${{ write: 'none', read: 'none', [right]: extent }} />
-        <span>${t(`picture.${right}.${extent}`)}<b>${holdersText(holders, parties)}</b></span></li>`;
-  }));
-  const directions = copies && ['sends', 'receives'].map((direction) => html`
+        <span>${t(`picture.${right}.${extent}`)}<b>${holdersText(holders, parties)}</b></span></li>`
+      );
+    }),
+  );
+  const directions =
+    copies &&
+    ['sends', 'receives'].map(
+      (direction) => html`
     <li class="plain"><${CopyMark} of=${{ kind: 'database', [direction]: true }} isDirected />
-      <span>${t(`picture.copies.${direction}`)}<b>${number(copies.filter((copy) => copy[direction]).length)}</b></span></li>`);
+      <span>${t(`picture.copies.${direction}`)}<b>${number(copies.filter((copy) => copy[direction]).length)}</b></span></li>`,
+    );
   const outsider = parties.find(({ role }) => role?.write === 'none' && role.read === 'none');
   return html`
     <ul class="legend roles">${rights}${outsider && html`<li><${PartyMark} role=${outsider.role} />${t('picture.no_rights')}</li>`}${directions}</ul>`;
@@ -67,14 +81,22 @@ function Roles({ parties, copies }) {
 const Legend = ({ links }) => html`
   <ul class="legend">
     <li><${PartyMark} />${t('picture.hosted')}</li>
-    ${Object.entries(legendTones).map(([state, tone]) => html`
+    ${Object.entries(legendTones).map(
+      ([state, tone]) => html`
       <li class=${tone}>
         <${CopyMark} of=${{ kind: 'database', state }} />${t(state === 'in_step' ? 'picture.in_step' : `copy.state.${state}`)}
-      </li>`)}
+      </li>`,
+    )}
     <li class="links">
       <i class="chain" />
-      ${links ? clauses([t('picture.links.up', { n: links.up, total: links.total }), ...(links.unknown ? [t('picture.links.unknown', { n: links.unknown })] : [])])
-        : t('picture.links.none')}
+      ${
+        links
+          ? clauses([
+              t('picture.links.up', { n: links.up, total: links.total }),
+              ...(links.unknown ? [t('picture.links.unknown', { n: links.unknown })] : []),
+            ])
+          : t('picture.links.none')
+      }
     </li>
     <li><${CutMark} />${t('links.down')}</li>
   </ul>`;
@@ -103,10 +125,20 @@ export function Picture({ parties: listed, links, isPartial }) {
   const survey = useMemo(() => links.current && surveyLinks(links.current), [links.current]);
 
   const copies = shownCopies(loadedCopies, contract);
-  const copiesOf = Map.groupBy(copies.toSorted((a, b) => a.name.localeCompare(b.name)), ({ party }) => party);
-  const parties = listed.map((party) => ({ ...party, copies: copiesOf.get(party.party) ?? [], role: party.state === 'left' ? undefined : roles?.get(party.party) }));
+  const copiesOf = Map.groupBy(
+    copies.toSorted((a, b) => a.name.localeCompare(b.name)),
+    ({ party }) => party,
+  );
+  const parties = listed.map((party) => ({
+    ...party,
+    copies: copiesOf.get(party.party) ?? [],
+    role: party.state === 'left' ? undefined : roles?.get(party.party),
+  }));
   const present = parties.filter(({ state }) => state !== 'left');
-  const hostedBy = Map.groupBy(present.filter(({ host }) => host), ({ host }) => host);
+  const hostedBy = Map.groupBy(
+    present.filter(({ host }) => host),
+    ({ host }) => host,
+  );
   // A node that has left stays in the picture while it has suspended parties.
   const nodes = parties.filter(({ party, host, state }) => !host && (state !== 'left' || hostedBy.has(party)));
   const nodesOf = Map.groupBy(nodes, ({ tier }) => tier);
@@ -123,11 +155,14 @@ export function Picture({ parties: listed, links, isPartial }) {
 
   const controls = html`
     <span class="muted">${t(isPartial ? 'picture.partial' : 'picture.counts', { nodes: nodes.length, hosted: present.filter(({ host }) => host).length })}</span>
-    ${!isSmall && html`
+    ${
+      !isSmall &&
+      html`
       <label class="choice">
         <input type="checkbox" name="names" checked=${view.isDetailed} onChange=${(event) => setQuery({ names: event.target.checked ? 'all' : undefined })} />
         ${t('picture.names')}
-      </label>`}
+      </label>`
+    }
     <select name="contract" aria-label=${t('picture.contract')} value=${contract?.contract ?? ''} onChange=${(event) => setQuery({ contract: event.target.value || undefined })}>
       <option value="">${t('picture.contract.all')}</option>
       ${contracts.data?.map(({ contract: name }) => html`<option value=${name} translate=${false}>${name}</option>`)}
@@ -135,13 +170,23 @@ export function Picture({ parties: listed, links, isPartial }) {
   return html`
     <div class="picture" aria-busy=${isBusy}>
       <${Card} title=${t('picture')} actions=${controls}>
-        ${[[loadedCopies, 'copies'], [contracts, 'contracts'], [rightsJob, 'rights']].map(([{ error, retry }, name]) =>
-          error && !stale && !isPartial && html`<${Problem} error=${error} retry=${retry}>${t(`picture.failed.${name}`)}<//>`)}
+        ${[
+          [loadedCopies, 'copies'],
+          [contracts, 'contracts'],
+          [rightsJob, 'rights'],
+        ].map(
+          ([{ error, retry }, name]) =>
+            error && !stale && !isPartial && html`<${Problem} error=${error} retry=${retry}>${t(`picture.failed.${name}`)}<//>`,
+        )}
         ${query.contract && contracts.data && !contract && html`<p class="padded muted">${t('picture.contract.none')}</p>`}
         ${contract && html`<${Roles} parties=${present} copies=${loadedCopies.current && copies} />`}
         <div class="tiers ${view.isDetailed ? 'detailed' : 'compact'} ${nodes.length <= maxNodesInOneRow ? 'one-row' : ''} ${roles ? 'with-roles' : ''}">
-          ${tiers.filter((tier) => nodesOf.has(tier)).map((tier) => html`
-            <${Tier} key=${tier} name=${tier} nodes=${nodesOf.get(tier)} hostedBy=${hostedBy} view=${view} />`)}
+          ${tiers
+            .filter((tier) => nodesOf.has(tier))
+            .map(
+              (tier) => html`
+            <${Tier} key=${tier} name=${tier} nodes=${nodesOf.get(tier)} hostedBy=${hostedBy} view=${view} />`,
+            )}
           <${Cuts} of=${view.cuts} />
         </div>
         <${Legend} links=${survey} />

@@ -11,7 +11,8 @@ const writingRights = ['store', 'delete', 'erase', 'call'];
 async function loadContracts() {
   const [contracts, tables] = await Promise.all([get('/v1/contracts'), get('/v1/tables')]);
   const readable = new Set(tables.filter((table) => table.readable).map((table) => table.table));
-  return contracts.map((contract) => ({ ...contract, tables: contract.tables.filter((table) => readable.has(table)) }))
+  return contracts
+    .map((contract) => ({ ...contract, tables: contract.tables.filter((table) => readable.has(table)) }))
     .filter((contract) => !contract.builtin && contract.tables.length > 0);
 }
 
@@ -27,7 +28,10 @@ export function useRights(contract) {
     let isWanted = true;
     const finish = (result) => isWanted && setOutcome({ version, ...result });
     const isVisible = (owner) => owner.action || contract.tables.includes(owner.table);
-    loadRights(contract).then((owners) => finish({ rights: owners?.filter(isVisible).flatMap((owner) => owner.rights) }), (error) => finish({ error }));
+    loadRights(contract).then(
+      (owners) => finish({ rights: owners?.filter(isVisible).flatMap((owner) => owner.rights) }),
+      (error) => finish({ error }),
+    );
     return () => (isWanted = false);
   }, [version, attempt]);
   return { ...(contract && outcome.version === version && outcome), retry: () => setAttempt(attempt + 1) };
