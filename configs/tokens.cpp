@@ -33,8 +33,10 @@ bool is_token(std::string_view text) {
 
 result<void> check_account(std::string_view text) {
   const auto at = std::min(text.find('@'), text.size());
+  // If the columns of a line are swapped, this is a token, which must not get into the log.
+  const auto shown = is_token(text) ? "a long text" : in_quotes(text);
   if (!is_name(text.substr(0, at)) || (at < text.size() && !is_name(text.substr(at + 1))))
-    return make_error(errc::bad_config, "account: is " + in_quotes(text)
+    return make_error(errc::bad_config, "account: is " + shown
                                             + ", expected a name such as li-na, or li-na@hq "
                                               "for an account of another party");
   // Its token could submit verdicts, confirmations and vote keys in the name of the node.
@@ -203,7 +205,9 @@ std::optional<token_day> day_from_text(std::string_view text) {
     std::from_chars(part.data(), part.data() + part.size(), parsed);
     return parsed;
   };
-  if (text.size() != 10 || text[4] != '-' || text[7] != '-') return std::nullopt;
+  if (text.size() != 10 || text[4] != '-' || text[7] != '-'
+      || std::ranges::count_if(text, [](char c) { return c >= '0' && c <= '9'; }) != 8)
+    return std::nullopt;
   const token_day day{std::chrono::year(number(0, 4)),
                       std::chrono::month(static_cast<unsigned>(number(5, 2))),
                       std::chrono::day(static_cast<unsigned>(number(8, 2)))};

@@ -240,6 +240,8 @@ BOOST_AUTO_TEST_CASE(an_error_names_the_line_but_does_not_show_the_token) {
       {"node@hq certificate:" + std::string(64, '0'), "tokens:1: account: `node` belongs"},
       {"clerk\n", "tokens:1: expected an account, a token, and perhaps a last day"},
       {"clerk " + token + " 2026-02-30\n", "tokens:1: last day: expected a date"},
+      {"clerk " + token + " 2026-1x-05\n", "tokens:1: last day: expected a date"},
+      {"0" + token + " clerk\n", "tokens:1: account: is a long text, expected a name"},
       {"clerk " + token + " 2026-02-28 more\n", "tokens:1: expected an account, a token"},
       {"clerk blake2b:12\n",
        "tokens:1: token: expected blake2b: and 64 hexadecimal characters"},
