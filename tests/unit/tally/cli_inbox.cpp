@@ -95,7 +95,7 @@ BOOST_AUTO_TEST_CASE(long_lines_are_read_too) {
 BOOST_AUTO_TEST_CASE(a_file_that_is_not_an_inbox_is_not_changed) {
   for (const std::string text :
        {"some notes\n", "{\"row\":1}\n", "\n", "{\"number\":-1,\"inbox\":\"coop of 17\"}\n",
-        "{\"number\":1}\n"}) {
+        "{\"number\":1}\n", "some notes", "{\"number\":1,\"street\":\"Main\"}"}) {
     write(text);
     BOOST_TEST(held() == "damaged");
     BOOST_TEST(read() == text);

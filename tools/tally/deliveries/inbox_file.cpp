@@ -26,6 +26,22 @@ error failed(const std::string& path) {
   return make_error(errc::storage, path + ": " + std::strerror(errno));
 }
 
+error not_a_delivery(const std::string& path, std::size_t line) {
+  return make_error(
+      errc::damaged,
+      path + ": line " + std::to_string(line)
+          + " is not a delivery; was this file written by `tally delivery take`?");
+}
+
+/// Whether a writer of this inbox can have been killed after it had written `head`.
+bool begins_delivery(std::string_view head, std::string_view inbox) {
+  const auto rest = head.substr(std::min(number_mark.size(), head.size()));
+  const auto number = rest.substr(0, rest.find_first_not_of("0123456789"));
+  const auto expected =
+      std::string(number_mark).append(number).append(inbox_mark) + json_quoted(inbox);
+  return head.starts_with(expected) || expected.starts_with(head);
+}
+
 } // namespace
 
 void number_set::add(std::int64_t number) {
@@ -72,19 +88,13 @@ result<void> inbox_file::sync_directory() const {
 
 /// Reads number and inbox at the start of a line.
 result<void> inbox_file::read_line(std::string_view head, std::size_t line) {
-  const auto no_inbox = [&] {
-    return make_error(
-        errc::damaged,
-        path_ + ": line " + std::to_string(line)
-            + " is not a delivery; was this file written by `tally delivery take`?");
-  };
-  if (!head.starts_with(number_mark)) return no_inbox();
+  if (!head.starts_with(number_mark)) return not_a_delivery(path_, line);
   head.remove_prefix(number_mark.size());
   std::int64_t number = 0;
   const auto end = std::from_chars(head.data(), head.data() + head.size(), number);
-  if (end.ec != std::errc() || number <= 0) return no_inbox();
+  if (end.ec != std::errc() || number <= 0) return not_a_delivery(path_, line);
   head.remove_prefix(static_cast<std::size_t>(end.ptr - head.data()));
-  if (!head.starts_with(inbox_mark)) return no_inbox();
+  if (!head.starts_with(inbox_mark)) return not_a_delivery(path_, line);
   if (!head.substr(inbox_mark.size()).starts_with(json_quoted(inbox_)))
     return make_error(errc::conflict, path_ + ": line " + std::to_string(line)
                                           + " belongs to another inbox than " + inbox_
@@ -114,6 +124,9 @@ result<void> inbox_file::read_all() {
       size_ = at - static_cast<std::int64_t>(left.size());
     }
   }
+  // An incomplete last line is removed. If it is the only line, nothing else shows that the
+  // file is ours: it could be somebody's JSON without a line break.
+  if (size_ == 0 && !begins_delivery(head, inbox_)) return not_a_delivery(path_, 1);
   if (size_ < at && ::ftruncate(file_.get(), size_) != 0) return failed(path_);
   return {};
 }
