@@ -3,6 +3,7 @@
 #include "actors/audit/log.hpp"
 #include "actors/runtime/inspection/inspected.hpp"
 #include "actors/runtime/tables/copy_overview.hpp"
+#include "actors/runtime/tables/digest_salt.hpp"
 #include "actors/runtime/tables/erasure_reader.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 
@@ -369,12 +370,8 @@ result<rows_report> rows(const node::context& context, const rows_arguments& arg
     if (!place)
       return make_error(errc::not_found, "unknown position; read the table from the start");
     after = *place;
-    if (head->height > 0) {
-      const auto block = context.ledger->blocks.at(head->height);
-      if (!block) return block.error();
-      const auto& secret = block->block->signed_by.raw;
-      salt.insert(salt.end(), secret.begin(), secret.end());
-    }
+    TALLYMESH_TRY(const auto secret, digest_salt(*context.ledger, head->height));
+    salt.insert(salt.end(), secret.begin(), secret.end());
   }
   auto page = fold_rows(*context.ledger, table, std::move(after), limit, salt, each_row);
   if (!page) return page.error();

@@ -3,6 +3,7 @@
 #include "actors/gateway/queries/queries.hpp"
 #include "actors/gateway/queries/tables/hashed_tables.hpp"
 #include "actors/gateway/queries/tables/row_scan.hpp"
+#include "actors/runtime/tables/digest_salt.hpp"
 #include "contracts/builtin/encryption.hpp"
 #include "contracts/comparison/comparison.hpp"
 #include "contracts/execution/builtin_rows.hpp"
@@ -156,18 +157,6 @@ result<digest> rights_digest(const query_context& context, const std::string& ta
                                       &storage::table_count::table);
   if (keys != counts.end()) roles += " " + std::to_string(keys->records);
   return hash(digest_kind::request, {contract->source.raw, as_bytes(roles)});
-}
-
-/// A signature that only nodes know. Without it, someone who sees most of a table could guess
-/// the rest and check it against the digest.
-result<bytes> digest_salt(const storage::ledger& ledger, block_height height) {
-  for (; height > 0; --height) {
-    TALLYMESH_TRY(const auto stored, ledger.blocks.at(height));
-    if (stored.block->content.closes) continue; // /v1/epochs publishes its signature
-    const auto& raw = stored.block->signed_by.raw;
-    return bytes(raw.begin(), raw.end());
-  }
-  return bytes();
 }
 
 } // namespace
