@@ -1,6 +1,6 @@
 // The tokens file of a node: which access token belongs to which account. configs/README.md
-// describes the format. Only hashes are kept, so that a memory dump shows no token. Value types
-// and functions; any thread.
+// describes the format. The file can have a token or its hash. A `token_list` keeps only
+// hashes, so that a memory dump shows no token. Value types and functions; any thread.
 //
 // A token that is replaced must not become valid again, for example when an old copy of the
 // file is restored. So the file keeps a *void* line for it, which the node records on the
@@ -74,8 +74,8 @@ public:
   std::vector<std::pair<token_day, std::string>> last_days() const;
   /// Oldest first. The node records them on the chain.
   const std::vector<void_token>& void_tokens() const { return void_; }
-  /// The party's tokens in this file are younger than its move at this height; 0 if none is
-  /// noted.
+  /// The height of the party's last move to another host that `note_moves` has noted, or 0.
+  /// The tokens that the party had before were removed from the file then.
   std::uint64_t moved_height_of(std::string_view party) const;
 
 private:

@@ -22,7 +22,7 @@ public:
   explicit server(const node::context& context)
       : context_(context), checkpoints_(*context.ledger, *context.batches) {}
 
-  /// If the peer's queue is full, its last request is dropped.
+  /// If the peer's queue is full, the request at its end is dropped to make room for `asked`.
   void add(node_index peer, const fetch_history& asked);
   void forget(node_index peer);
   /// Time until `answer_next` may be called; none if no request waits.

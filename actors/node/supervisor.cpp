@@ -149,8 +149,9 @@ std::deque<std::string> stop_order(const std::vector<child_spec>& gateway_specs)
   return names;
 }
 
-/// Sends the current handles to all actors. Anonymously, so that an actor that does not need
-/// them has nobody to report an unexpected message to.
+/// Sends the current handles to all actors except peer links, which get only that of the
+/// introspector. They go anonymously, so that an actor that does not need them has nobody to
+/// report an unexpected message to.
 void rewire(self_ptr self) {
   auto& children = *self->state.children;
   auto& wired = self->state.wired;

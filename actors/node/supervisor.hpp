@@ -29,8 +29,8 @@ struct host {
 };
 
 /// Runs until it receives an exit message. Then the gateway finishes its requests, and all
-/// actors end; if so, its exit reason is user_shutdown. Answers (introspect_atom) with the
-/// current wiring_ptr.
+/// actors end. Its exit reason is user_shutdown, or request_timeout if an actor has not ended
+/// in time. Answers (introspect_atom) with the current wiring_ptr.
 caf::actor spawn_node(caf::actor_system& system, context_ptr context,
                       link_factory links = tcp_links, host process = {});
 

@@ -46,7 +46,7 @@ struct message_mapping {
   std::vector<transaction_rule> transactions;
 };
 
-/// The section [message]. Errors are in its state.
+/// Reads the section [message]. An error is not returned, but noted in `section.state()`.
 message_mapping read_messages(section section);
 /// One of [[transaction]].
 transaction_rule read_transaction(section section, const translations& tables);

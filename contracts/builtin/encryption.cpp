@@ -65,6 +65,7 @@ result<void, refusal> share(transaction& tx, const mesh_facts::party& self,
   const auto* column = table->find_encrypted(text_in(arguments, "field"));
   if (column == nullptr) return refuse(outcome::unknown_field, text_in(arguments, "field"));
   const auto owners = owners_of_scope(*table, bytes_in(arguments, "scope"));
+  // The arguments that all rows share. `payer` is not stored; only the quotas read it.
   auto common = arguments;
   std::erase_if(
       common, [](const auto& each) { return each.first == "wraps" || each.first == "payer"; });

@@ -609,7 +609,7 @@ result<bool, refusal> transaction::put(const table& to, given_row row, same_valu
 /// So a row that is deleted and stored within one transaction stays the same row.
 ///
 /// That does not hold if the row has left for a new key, and took its identity along. `put`
-/// does not ask for rows of built-in contracts that cannot be erased.
+/// calls this only for tables whose rows can be erased (`is_salted`).
 std::optional<change_place> transaction::identity_at(const held_row& found) const {
   if (found.row) return found.created;
   const auto [height, index] = found.last_change;

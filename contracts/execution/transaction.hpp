@@ -207,8 +207,8 @@ public:
     std::uint32_t departure = 0; ///< the index of the first change
   };
   /// Takes the row out of its table, even if others refer to it. The caller writes the orders,
-  /// and then must call `end_anonymising` or rewind. The row must exist. Refusals: those of the
-  /// guards.
+  /// and then must call `end_anonymising` or rewind. The row must exist, and `fields` must be
+  /// sorted. Refusals: those of the guards.
   result<cleared_row, refusal> begin_anonymising(const table& table, const bytes& key,
                                                  std::span<const std::string> fields);
   /// Puts it back with its identity. No check applies, because only values are missing.

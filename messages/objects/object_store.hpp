@@ -21,8 +21,10 @@ struct location {
   bool is_bucket() const { return url.starts_with("s3://"); }
 };
 
-/// Names consist of letters, digits and `._-=`, with `/` between their parts. Errors of all
-/// calls: unavailable (try again later), forbidden, storage. They name the object.
+/// Names consist of letters, digits and `._-=`, with `/` between their parts. No part is empty
+/// or begins with a dot, so a name cannot contain `..` as a part, or name a temporary file.
+/// Errors of all calls: unavailable (try again later), forbidden, storage. They name the
+/// object.
 class object_store {
 public:
   virtual ~object_store() = default;

@@ -18,7 +18,7 @@ namespace {
 constexpr unsigned max_readers = 256;
 constexpr mode_t directory_mode = 0700, file_mode = 0600;
 
-/// The map has no page left. `environment::write` catches it, grows the map and tries again.
+/// The map has no page left. `write_locked` catches it, grows the map and tries again.
 struct map_is_full {};
 
 constexpr record_kind mark_kind{"tallymesh", "mark", hex_name};
@@ -486,7 +486,9 @@ struct read_only_probe {
 
 /// Inspects the file read-only, so that a store which we must refuse stays as it is. Returns
 /// false if there is no store yet, and fails if there is one that must not be opened. New
-/// stores are complete when they get their name, so an incomplete file is damaged.
+/// stores are complete when they get their name, so a file that is cut off is damaged. But a
+/// file that has no bytes or no records counts as no store.
+///
 /// Also learns the format, the size of the map, and whether a conversion was interrupted.
 bool environment::probe_file() {
   const auto file = directory_ / "data.mdb";

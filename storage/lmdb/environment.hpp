@@ -14,7 +14,8 @@
 //
 // Invariants:
 //
-// - The file is at least as long as the map, and the map moves only while the gate is closed.
+// - The map moves only while the gate is closed. The file is then extended to the size of the
+//   map, and the write fails if that is not possible.
 // - A transaction keeps the `data_file` on which it began, even if a rewrite replaces it.
 // - Callers see only the newest format. Transactions convert to and from that of the file.
 // - While a rewrite or a backup is copying the store, each write reports the keys that it
@@ -70,7 +71,7 @@ struct data_file {
   reader_gate gate;
 };
 
-/// The records that writes have changed or deleted during a rewrite.
+/// The records that writes have changed or deleted during a rewrite or a backup.
 struct changed_keys {
   void add(database in, bytes_view key, std::size_t value_bytes);
   std::vector<std::pair<database, bytes>> keys; ///< as the file has them
@@ -333,8 +334,9 @@ private:
   bool saves_backlog_ = false;      ///< guarded by `writing_`
   /// The copy of a conversion has all transactions up to this id, so their saved keys can go.
   std::atomic<std::uint64_t> copied_id_ = 0;
-  /// Set when a commit, a sync or the replacement of the file has failed, or the map could not
-  /// grow. The state of the file is unknown then, so all further writes fail with this error.
+  /// Set when a commit, a sync or the replacement of the file has failed, or LMDB could not
+  /// grow the map. The state of the file is unknown then, so all further writes fail with this
+  /// error.
   std::optional<error> failed_;
 };
 

@@ -19,7 +19,9 @@ namespace {
 /// `status`: of the operation, if it is on the chain or may still get there.
 response fault_message(const error& failure, bool is_1_2, std::string_view contract,
                        const operation_status* status = nullptr) {
-  // WS-I Basic Profile 1.1, R1126; SOAP 1.2 part 2, section 7.5.2.
+  // A fault has the HTTP status 500 (WS-I Basic Profile 1.1, R1126). In SOAP 1.2 it has 400 if
+  // the client has caused it (part 2, section 7.5.2). We make two exceptions: 401 if the client
+  // has no valid token, and 503 if it can try again later.
   const auto cause = status_of(failure);
   const bool is_ours = cause >= 500 || cause == 429;
   const unsigned http_status = cause == 401                   ? 401u

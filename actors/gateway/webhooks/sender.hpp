@@ -42,9 +42,10 @@ public:
   using done_function = std::function<void(webhook_answer)>;
 
   webhook_sender(const sender_tools& tools, webhook_target target);
-  /// Calls `done` later, from `io`, at the latest after the time limits for name, connection
-  /// and answer; also if this object has gone. Connecting can take long, so it fails instead
-  /// of writing the message if `is_outdated` then returns true.
+  /// Calls `done` later, from `io`, also if this object has gone. Connection and answer each
+  /// have a time limit. The lookup has none of ours, and takes as long as the system's
+  /// resolver. Connecting can take long, so it fails instead of writing the message if
+  /// `is_outdated` then returns true.
   void send(webhook_message message, done_function done,
             std::function<bool()> is_outdated = {});
 

@@ -1505,6 +1505,8 @@ proposal machine::with_justification(const block_ptr& block) const {
   return justified;
 }
 
+// --- catching up (S17), and attestations
+
 /// Whether blocks can be requested from it. It may be a voter of a later epoch only (S26.3).
 bool machine::serves_blocks(node_index peer) const {
   return peers_[peer].up && !peers_[peer].is_observer && !settings_.retired;
@@ -1618,9 +1620,8 @@ void machine::attest_again() {
   send_due_attestation();
 }
 
-/// S37.4: collects attestations that agree with this node's own digest, as `attested` does.
-/// Those of a quorum for one height form a head, which proves all receipts up to this height to
-/// outsiders.
+/// S37.4: collects an attestation, which must agree with this node's own digest. Those of a
+/// quorum for one height form a head, which proves all receipts up to this height to outsiders.
 void machine::add_to_head(const signed_item& attested) {
   const auto height = attested.position;
   if (height <= head_height()) return;

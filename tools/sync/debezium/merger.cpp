@@ -32,6 +32,8 @@ bool names_key_of(const event& half, const event& other) {
          });
 }
 
+/// The decoder gives a create an odd `position.row`, and the delete of the same row the even
+/// number below it. So two halves have the same `row / 2`.
 bool are_halves(const event& removal, const event& creation) {
   const auto &old_side = removal.position, &new_side = creation.position;
   if (removal.type != event_kind::remove || creation.type != event_kind::create
@@ -248,7 +250,7 @@ bool merger::is_settled_after(std::uint64_t written_ms) const {
 /// Kafka does not prove that they are lost. If the producer has crashed, some of the records
 /// that were on their way together have arrived and others not, and it writes those when it
 /// starts again. So we need a later transaction that was written more than `outage_ms` after
-/// this one.
+/// this one. If the queue of markers is full, we cannot read on to find one, and do without it.
 bool merger::has_producer_passed(const transaction_state& transaction) const {
   const auto proves_it = [&](const queued_marker& marker) {
     return marker.commit_ms > transaction.commit_ms

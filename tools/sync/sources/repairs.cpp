@@ -112,7 +112,8 @@ public:
   }
 
   /// The deletes of all tables come before the writes, so that they free unique values. The
-  /// caller takes children before their parents.
+  /// caller takes children before their parents. A table that is compared as a whole is the
+  /// exception: its deletes need `read_chain`, so they are left to `write_rows`.
   result<void> remove_rows() {
     return is_whole_ ? result<void>() : each_in_place("is_removed_in_place");
   }
@@ -577,7 +578,7 @@ private:
       return !row.problem.empty() || !counts_.take(row.values);
     };
     const bool is_discarded = unkeyed_.decision == decision::discard;
-    std::uint64_t missing = 1;
+    std::uint64_t missing = 1; // unless they are counted below, assume that some are
     if (unkeyed_.decision != decision::overwrite && (counts_.size() > 0 || !erased_.empty())) {
       auto all = counts_;
       missing = 0;
@@ -631,7 +632,9 @@ private:
 result<std::vector<std::uint64_t>> due_groups(const plan& planned, local_database& local,
                                               std::uint64_t first, std::uint64_t last,
                                               std::uint64_t count) {
-  std::vector<std::string> blocked{""}; // R2.9
+  // R2.9: a group with a row of a blocked table is not due. The empty name is there because an
+  // IN list of SQL must not be empty.
+  std::vector<std::string> blocked{""};
   for (const auto& binding : planned.blocked)
     blocked.push_back(binding.settings.chain);
   TALLYMESH_TRY(const auto rows,

@@ -5,10 +5,11 @@
 // so it cannot be replayed. But from a log, each row has one writer, so the local row is right.
 // A repair therefore reads the rows of a group as they are at one position, and sends them.
 //
-// Each group that is due becomes one transaction, and each row of an initial load one of its
-// own. They go to the streamer like those of the log, so they can pause or be refused again. A
-// repair that is interrupted begins again, so each step must allow for a chain that already has
-// a part of it. machines/repair.hpp decides what is done to a row.
+// Each group that is due becomes one transaction. In an initial load, each stored row is a
+// transaction, and the deletes of a table are one together. They go to the streamer like those
+// of the log, so they can pause or be refused again. A repair that is interrupted begins again,
+// so each step must allow for a chain that already has a part of it. machines/repair.hpp
+// decides what is done to a row.
 #pragma once
 
 #include "tools/sync/sources/stream_sender.hpp"

@@ -9,7 +9,8 @@ namespace {
 
 using streaming::logged_change;
 
-/// `from`: empty if there is none yet.
+/// The step that moves the position of `stream` on the chain. `from`: empty if the stream has
+/// no position yet.
 step position_step(const std::string& stream, const std::string& from, const std::string& to) {
   value_map arguments{{"stream", stream}, {"to", to}};
   if (!from.empty()) put(arguments, "from", from);
@@ -73,6 +74,8 @@ result<void> stream_sender::open() {
   if (stored.digest == digest && !stored.staged_digest.empty())
     TALLYMESH_CHECK(drop_staged_rows_for_good());
 
+  // Each stream but the main one can add a step to an operation (`write_round`), so the
+  // streamer must leave room for these.
   auto limits = options_.limits;
   limits.max_changes -= streams - 1;
   limits.max_bytes -= move_bytes * (streams - 1);

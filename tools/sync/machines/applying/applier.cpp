@@ -865,6 +865,9 @@ void applier::plan_update(task& row, const local_row& local, const value_map& ta
 ///
 /// R1.2: the row stays, unless the chain has deleted it, and either had exactly this row or a
 /// person has asked for a repair. It also goes if its insert was discarded.
+///
+/// R4.2: it is erased if a change that waited has erased it. The same holds if a repair or a
+/// catch-up finds it erased on the chain, but a catch-up spares a row that was inserted again.
 void applier::plan_missing(task& row, const local_row& local) {
   if (local.state != local_row::presence::present) return;
   const auto state = row.fetched.state;

@@ -70,7 +70,8 @@ result<message> decode(std::string_view encoded);
 
 /// "16/B374D848"
 std::string lsn_text(std::uint64_t lsn);
-/// 0 for any other text.
+/// Reads what `lsn_text` writes. 0 unless the text is one slash with only hexadecimal digits
+/// around it. A half that is empty or has more than 32 bits counts as 0.
 std::uint64_t lsn_in(std::string_view text);
 
 } // namespace tallymesh::tally::sync::pgoutput

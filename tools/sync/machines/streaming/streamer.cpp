@@ -332,7 +332,8 @@ streamer::finish_round(std::span<const sending::receipt> receipts) {
 /// Finds the change that has made the operation fail, and notes in it what the next round does
 /// with it. If the receipt blames no change, the stream waits, or tries a smaller operation. A
 /// change of an erased row is set apart, and one with anonymised fields loses them (L7); the
-/// rest of the transaction goes on. Otherwise the whole transaction is held.
+/// rest of the transaction goes on. In a part of a repair, a change that needs another row is
+/// first tried again at the end (`postpone`). Otherwise the whole transaction is held.
 result<void> streamer::judge(const extent& failed, const sending::receipt& receipt,
                              round_outcome& out) {
   // To plan anew while the operation can still be executed would lose track of the position.

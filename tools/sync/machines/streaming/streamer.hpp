@@ -17,7 +17,9 @@
 //
 // - At most one round is on its way.
 // - Nothing is decided until the chain has it. A round is planned on copies of the brake and of
-//   the open id, and the queue loses only what a receipt has confirmed.
+//   the open id, and the queue loses only what a receipt has confirmed. The exception is a
+//   refused segment: the queue is then emptied, and the driver holds the transaction from its
+//   file.
 // - The operations that succeed are a prefix of the round, because each needs the position that
 //   the one before it has left. After a refusal, the change is marked with what is to become of
 //   it, and the rest is planned anew.
