@@ -56,8 +56,9 @@ void tell_others(archiver_state& state, const storage::archive_status& status) {
     background::tell(*state.context, "history", background::lacking_changed{status.lacking});
 }
 
-/// Does one piece of work, and then rests as long as that took. A message can bring the next
-/// piece forward from the idle pause, but never into this rest.
+/// Does one piece of work, and then rests as long as that took, or longer after a failure, but
+/// at most `max_pause_ms`. A message can bring the next piece forward from the idle pause, but
+/// never into this rest.
 void work(self_ptr self) {
   auto& state = self->state;
   const auto began = node::now();

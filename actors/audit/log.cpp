@@ -15,8 +15,8 @@ namespace {
 constexpr std::uint64_t max_file_bytes = 64 << 20;
 /// The log leaves this much of the disk to the ledger: without space, the node stops voting.
 constexpr std::uint64_t min_free_bytes = 128 << 20;
-/// The limits of different sums. Those of an account and of strangers apply to one minute.
-/// Further sums lose their details.
+/// How many distinct sums an account, and all strangers, can begin in a minute, and how many
+/// there can be in total. Further sums lose their details.
 constexpr std::size_t max_sums_of_account = 256, max_sums_of_strangers = 8, max_sums = 20'000;
 constexpr std::size_t usual_line_bytes = 256;
 

@@ -7,8 +7,9 @@
 // too many for a line each: they are summed in memory until the next `flush`.
 //
 // Clients cause the entries, so both ways have limits. Otherwise one account could fill the
-// disk with them, and the node would stop voting. Beyond its limit, `write` refuses only that
-// account, and `add` still counts, but without details.
+// disk with them, and the node would stop voting. The accounts of another party share one
+// limit. Beyond a limit, `write` refuses only the accounts to which it applies, and `add` still
+// counts, but without details.
 //
 // Files are only appended to, and never opened for writing again, because the chain has digests
 // of their bytes. A thread that needs both locks takes `file_mutex_` first.

@@ -20,7 +20,7 @@ namespace {
 
 /// How far execution may be ahead of the ledger, besides node::max_unstored_blocks.
 constexpr std::size_t ahead_bytes = 16 * 1024 * 1024;
-/// The same limit for index entries that unstored blocks have removed. They are still on disk,
+/// A further limit, on index entries that unstored blocks have removed. They are still on disk,
 /// so range reads must skip them. That cannot cost gas, because their number depends on what
 /// this node has stored already. So this limit bounds the work instead.
 constexpr std::size_t ahead_gone_entries = 1024;
@@ -307,8 +307,8 @@ void begin_fetch(self_ptr self, block_height height) {
   ask_later(self);
 }
 
-/// Commits a fetched result in place of executing the next block. f+1 nodes agree on
-/// `execution`, so at least one honest node has computed it.
+/// Commits a fetched result in place of executing the next block. `execution` comes from the
+/// witnesses that `choose_witnesses` requires.
 void take_over(self_ptr self, execution execution) {
   auto& state = self->state;
   auto final_block = std::move(state.waiting.front());

@@ -37,6 +37,7 @@ bytes plain_row_subject(std::string_view table, bytes_view key) {
 
 /// Goes through the operations of a block beside its receipts. Adds an index entry for each
 /// operation that has not run, and for each row that an operation names but has not changed.
+/// Erased operations get none.
 class index_entry_finder {
 public:
   index_entry_finder(storage::ledger_commit& commit, const contracts::contract_set& rules)

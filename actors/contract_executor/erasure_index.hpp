@@ -29,8 +29,8 @@ void add_erasure_records(storage::ledger_commit& commit, const std::vector<batch
                          const contracts::contract_set& rules);
 
 /// For batches from which arguments were erased after `commit` got its index entries. Removes
-/// the entries for rows that only the erased operations named, because the key of such a row
-/// can itself be an erased value.
+/// the entries with a `hashed_row_subject` for rows that only the erased operations named,
+/// because the key of such a row can itself be an erased value.
 void remove_erased_index_entries(storage::ledger_commit& commit,
                                  const std::vector<batch_ptr>& batches,
                                  const contracts::contract_set& rules);

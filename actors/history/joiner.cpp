@@ -46,9 +46,9 @@ void joiner::set_offer(node_index voter, std::vector<checkpoint_id> served) {
 }
 
 /// S40.1: whether the node should execute all blocks instead. That is so if too few voters are
-/// left that could offer a checkpoint, or if it has waited for too long. The time counts only
-/// while a link is up. A node that has loaded a part of a checkpoint waits without a time
-/// limit.
+/// left that could offer a checkpoint, if f + 1 have none and no other has offered one, or if
+/// it has waited for too long. The time counts only while a link is up. A node that has loaded
+/// a part of a checkpoint waits without a time limit.
 bool joiner::gives_up(bool has_peer, std::int64_t now_ms) {
   const auto epoch = context_.epoch();
   const auto& voters = epoch->newest.voters;

@@ -5,7 +5,7 @@
 // cannot slow the node down, questions wait in a bounded queue for each session. The sessions
 // take turns, and share a tenth of a core. Actions such as `restart` do not wait. The actor
 // never blocks on another one, because operators need it most when an actor hangs: it asks with
-// a timeout, and otherwise answers from that actor's meter.
+// a timeout, and can read that actor's meter without asking.
 #pragma once
 
 #include "actors/runtime/context.hpp"

@@ -16,8 +16,8 @@ struct task {
   std::string name;                ///< for the log
   std::vector<std::string> tables; ///< "contract.table"; `run` is called when one has changed
   /// Returns up to `limit` operations that are due, the most urgent first. Must return the same
-  /// ones until they are on the chain. An error ends the process; after one of the archive, it
-  /// is called again.
+  /// ones until they are on the chain. After an error of the archive, it is called again later.
+  /// Any other error ends the process.
   std::function<result<std::vector<pending_operation>>(const node::context&, std::size_t limit)>
       run;
   /// For long work, of which each `run` does a part: true if `run` must be called again.

@@ -2,10 +2,10 @@
 // limits without messages between actors. Runs on the middleman's thread; its functions must
 // not block.
 //
-// A `session` is who is at the other end, and that of a peer outlasts its connections. A
-// `connection` is one socket. It begins in the stage `handshake`: TCP, TLS, the check of the
-// key, and a hello from each side. Then it is `up`: it has queues and a handle, and the sink is
-// told. It ends in `finish`.
+// A `session` stands for the peer or operator at the other end. The session of a peer outlasts
+// its connections. A `connection` is one socket. It begins in the stage `handshake`: TCP, TLS,
+// the check of the key, and a hello from each side. Then it is `up`, unless it is a probe: it
+// has queues and a handle, and the sink is told. It ends in `finish`.
 //
 // Invariants:
 // - A session has at most one connection that is up, its `link`. A newer one replaces it. After

@@ -52,11 +52,11 @@ std::string hub::reason_to_refuse(const connection& connection) {
   return make_room_for_operator(*session);
 }
 
-/// If the maximum of operators is connected, it may disconnect one. Otherwise a few keys, or
-/// the operators of other members, could lock out the node's own. A listed operator displaces
-/// one that a member has delegated. Failing that, an operator without a connection displaces
-/// the oldest of the key that has most, if that has several. Returns why there is no room, or
-/// an empty text.
+/// If the maximum of operators is connected, it may disconnect one, so that a few keys, or the
+/// operators of other members, cannot lock out the node's own. A listed operator displaces one
+/// that a member has delegated. Failing that, an operator without a connection displaces the
+/// oldest of the key that has most, if that has several. Returns why there is no room, or an
+/// empty text.
 std::string hub::make_room_for_operator(const operator_session& arriving) {
   connection* of_member = nullptr;
   std::map<public_key, std::vector<connection*>> by_key;

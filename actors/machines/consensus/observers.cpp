@@ -44,8 +44,8 @@ void machine::set_subscription(node_index peer, bool subscribes) {
 }
 
 /// Sends delivered blocks to the subscribers. These accept only a range that ends with a
-/// finalization. So a block without one of its own waits in `unproven_` for the descendant that
-/// has one.
+/// finalization. So a block that comes without a finalization or a proof waits in `unproven_`
+/// for a descendant that has one.
 void machine::pass_on(const deliver& delivered) {
   if (unproven_.size() >= max_passed_blocks) unproven_.erase(unproven_.begin());
   if (delivered.proof)
@@ -105,12 +105,12 @@ bool machine::lags(node_index voter) const {
   return height && voters_height_ > max_source_lag && *height < voters_height_ - max_source_lag;
 }
 
-/// The voter that this node should follow: the first in its own order that has no pause, or
-/// else the one whose pause ends first.
+/// The voter that this node should follow: of those that can be a source, the first in its own
+/// order that has no pause, or else the one whose pause ends first. Voters that lag come last.
 ///
 /// The order spreads the observers over the voters. Consecutive numbers have different first
-/// choices. Nodes with the same first choice have different second ones, so the subscribers of
-/// a failed voter do not all move to the same other one.
+/// choices. Nodes with the same first choice are spread over the other voters for their second,
+/// so the subscribers of a failed voter do not all move to the same other one.
 std::optional<node_index> machine::best_source() const {
   const auto& voters = settings_.nodes.voters;
   const auto n = voters.size();

@@ -7,8 +7,8 @@
 // therefore has these phases:
 // - Agreeing. All peers are asked for the digest, and for how much they have erased. It goes on
 //   when f+1 report the same digest.
-// - Downloading. One of them, the source, sends its result in parts. The one that has erased
-//   least is asked first.
+// - Downloading. One of them, the source, sends its result in parts. Of the reliable ones, the
+//   one that has erased least is asked first.
 // - Merging. If the result lacks anything, f other peers send theirs as well. What all f+1 lack
 //   was erased by an honest node.
 //

@@ -50,9 +50,10 @@ public:
     seen_.reserve(operations);
   }
 
-  /// Runs or defers the operations of one batch, and charges for its bytes (S34.2). Each
-  /// operation with a known account pays its part. The node of the lane pays the rest,
-  /// `unpaid`, so that it cannot fill the disks with skipped operations for free.
+  /// Runs or defers the operations of one batch, and charges for its bytes (S34.2). An
+  /// operation pays its part if it is not skipped and its account is known. The node of the
+  /// lane pays the rest, `unpaid`, so that it cannot fill the disks with skipped operations for
+  /// free.
   void run(const sealed_batch& sealed) {
     const auto& operations = sealed.content.operations;
     const auto lane = sealed.content.lane;
@@ -237,7 +238,7 @@ private:
     });
     const auto answer_bytes = prepay_answers();
     // A step of a contract's change or of retention is work for the whole mesh, so the voter
-    // whose request runs it does not pay for it. Steps pace themselves (S33.7, S42.3).
+    // whose request runs it is charged only the base gas. Steps pace themselves (S33.7, S42.3).
     if (operation.contract == "mesh" && answer.changes > 0
         && (operation.action == "advance" || operation.action == "retire")) {
       tables_.scheduler->charge_gas(payer_for(operation, answer), quotas::base_gas, granted);
@@ -294,8 +295,9 @@ private:
     const bool must_sign = operation.author != contracts::node_account
                            && in_force_->mesh().parties[answer.author.home].must_sign();
     // S33.8 refuses a deferred operation that writes a row which was erased meanwhile, because
-    // it would bring erased values back. A migration writes no values from its arguments, so
-    // operations of `mesh` are exempt, except `set_display_name`.
+    // it would bring erased values back. Operations of `mesh` are exempt, because the rows that
+    // a migration writes do not come from their arguments. The rule does apply to
+    // `set_display_name`.
     if (operation.contract == "mesh" && operation.action != "set_display_name")
       deferred_since = 0;
     contracts::transaction work(*in_force_, tables_.newer, tables_.below,

@@ -126,8 +126,8 @@ void download::take(node_index sender, fetched_history answer, std::int64_t now_
   auto& peer = peers_[sender];
   peer.heard_ms = now_ms;
   // For blocks, the peer chooses how many it sends, and whether it adds their finalization. A
-  // faulty one could answer quickly with little, and so get all requests. So such an answer
-  // counts as at least 500 ms.
+  // faulty one could answer quickly with little, and so get all requests. So each answer with
+  // blocks counts as at least 500 ms.
   const std::int64_t min_ms = next_.type == history_item::kind::chunk ? 1 : 500;
   const auto taken_ms = std::max(now_ms - *std::exchange(each.asked_ms, std::nullopt), min_ms);
   peer.busy_ms += taken_ms - (each.content.empty() ? peer.last_ms : 0);

@@ -83,8 +83,8 @@ struct lane {
   /// True if batches are available or can still become available. A lane can stay forked
   /// forever, so batches after a fork do not count: they would keep the mesh awake (S11).
   bool has_work() const;
-  /// True if `batch` can be stored, buffered, or prove a new fork. Only then is its signature
-  /// verified, because a faulty owner can sign any number of batches.
+  /// True if `batch` can be stored, buffered, or prove a new fork. Otherwise its signature is
+  /// verified only if it is certified, because a faulty owner can sign any number of batches.
   bool worth_verifying(const sealed_batch& batch) const;
 
   /// Whether `header`, the next batch, fits into `limits`.

@@ -127,8 +127,8 @@ public:
       const auto& next = turns_.next(open, [](const order& each) { return each.quota; });
       const auto done = continue_with(context, begun_.try_emplace(next.id, next).first->second);
       if (!done && !storage::is_archived(done.error())) return done.error();
-      /// The archive has failed. This order waits, so that it does not hold up the others.
-      if (!done) { // It must not hold up other orders.
+      // The archive has failed. This order waits, so that it does not hold up the others.
+      if (!done) {
         begun_.erase(next.id);
         postponed_.insert(next.id);
         if (!retry_at_ms_) retry_at_ms_ = node::now().monotonic_ms + postponed_order_ms;

@@ -5,8 +5,8 @@
 
 namespace tallymesh::maintenance {
 
-/// The operations for all deadlines that have passed, and for the next deadline. That one is
-/// not submitted yet, but makes the maintenance actor set its timer.
+/// Up to `limit` operations: for the deadlines that have passed, and for the next deadline.
+/// That one is not submitted yet, but makes the maintenance actor set its timer.
 static result<std::vector<pending_operation>> due_expiries(const node::context& context,
                                                            std::size_t limit) {
   namespace open = contracts::open_transactions;

@@ -1,5 +1,5 @@
-// The task with which voters end the transactions in parts whose deadline has passed. A block
-// is made only for an operation, so the chain could not do that by itself. The maintenance
+// The task with which voters end the transactions in parts whose deadline has passed. An idle
+// mesh makes no blocks, so the chain could not do that by itself. Runs on the maintenance
 // actor's thread.
 #pragma once
 

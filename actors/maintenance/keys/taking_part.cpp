@@ -37,8 +37,9 @@ private:
     return false;
   }
 
-  /// Offers a vote key for the next epoch: if the mesh waits for one, or if this node has no
-  /// key that it may use. It offers none for an epoch whose VM it cannot run.
+  /// Offers a vote key for the next epoch if the mesh waits for one, or if this node is a
+  /// candidate, was rekeyed, or has no key that it may use. It offers none for an epoch whose
+  /// VM it cannot run.
   result<void> add_offer(std::vector<pending_operation>& all,
                          const contracts::contract_set& rules, bool has_key) {
     const auto& mesh = rules.mesh();

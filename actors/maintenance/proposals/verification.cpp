@@ -109,7 +109,7 @@ contracts::call_facts facts_at(const storage::ledger_head& head,
 
 /// True for a duplicate or a missing reference. Any account that may write can cause these at
 /// any time, so they do not speak against the version. Its change waits until such rows are
-/// corrected.
+/// corrected, unless the contract has a `migrate` of its own.
 bool depends_on_other_rows(const contracts::activation_refusal& why) {
   return why.why == contracts::activation_fault::row_does_not_fit
          && (why.cause == to_string(outcome::not_unique)
@@ -145,8 +145,8 @@ void try_steps(findings& into, const candidate& proposed,
                std::uint64_t& gas_left) {
   using enum contracts::change_phase;
   // The factors are measured with `tally bench large`. A step takes the time to agree on a
-  // block, and with storing three times as long as its execution here. Rewriting a row takes a
-  // third longer than checking it.
+  // block, plus the time to execute and store it, which is three times as long as the dry run
+  // here. Rewriting a row takes a third longer than checking it.
   constexpr double agreement_s = 0.06, work_factor = 3, finishing_factor = 1.3;
   double all_s = 0;
   std::uint64_t checked_rows = 0;

@@ -344,7 +344,7 @@ result<std::vector<pending_operation>> erasure_confirmations::due(const node::co
   if (!found.empty() || !is_searching(cleared_through)) return found;
   TALLYMESH_TRY(found, orders.unattested(page_));
   if (!found.empty()) return found;
-  // All tasks share the limit of operations that are under way.
+  // All tasks share the limit of operations that are under way, so a page takes only half.
   TALLYMESH_CHECK(turn_page(context, cleared_through, limit / 2));
   return orders.unattested(page_);
 }

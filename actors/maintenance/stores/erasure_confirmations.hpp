@@ -8,10 +8,10 @@
 // - The node's files have no deferred operation that names the row. Such an operation keeps its
 //   arguments until it is refused, and a later rewrite removes them (S33.8).
 //
-// There can be very many open orders, so they are visited in pages, and each only once. A page
-// stays until the chain has its confirmations. An order that waits for a copy is passed over,
-// and a second search finds it after that copy has confirmed. One that waits for a deferred
-// operation goes into `postponed_`, which is checked each time.
+// There can be very many open orders, so a search visits them in pages, and each only once. A
+// page stays until the chain has its confirmations. An order that waits for a copy is passed
+// over, and a second search finds it after that copy has confirmed. One that waits for a
+// deferred operation goes into `postponed_`, which is checked each time.
 #pragma once
 
 #include "actors/maintenance/task.hpp"

@@ -88,10 +88,8 @@ public:
                || names_such_a_row(batch, operation));
   }
 
-  /// The key of a row can itself be an erased value, so index entries must go with the
-  /// arguments that caused them. Notes for each row that the operation names whether its entry
-  /// is still needed: for an operation that keeps its arguments, or to repeat this round after
-  /// a crash.
+  /// Notes for each row that the operation names whether its index entry is still needed: for
+  /// an operation that keeps its arguments, or to repeat this round after a crash.
   void note_index_entries(const batch& batch, const operation& operation, bool stays,
                           std::map<storage::erasure_index_entry, bool>& is_needed) const {
     for (const auto& row : contract_executor::rows_named_by(operation, *rules_))
@@ -157,7 +155,7 @@ private:
   std::multimap<std::pair<node_index, std::uint64_t>, deferred_batch> deferred_; ///< by batch
   std::set<own_id> origins_;
   std::map<std::pair<std::string, bytes>, erasure> orders_;
-  /// By table, key and a change that is equal only if the later order covers the earlier one.
+  /// By table and key. The third part separates the orders that do not cover each other.
   std::map<std::tuple<std::string, bytes, std::optional<change_place>>, storage::history_cursor>
       histories_;
   std::map<block_height, execution_order> execution_orders_;
