@@ -129,8 +129,8 @@ private:
   const ledger* const chain_;
   std::unique_ptr<environment> env_;
   std::unique_ptr<journaled> records_;
-  /// New batches stay here until `descend` has returned them, so that the executor need not
-  /// decode them again.
+  /// The newest batches, so that the executor need not decode them again. One leaves when
+  /// `descend` returns it decoded, or when newer ones need the room.
   mutable std::deque<batch_ptr> recent_;
   mutable std::size_t recent_bytes_ = 0;
   mutable std::mutex recent_mutex_;

@@ -82,7 +82,7 @@ block_height pass_ledger(const fs::path& directory, const snapshot_reader& read,
 /// Batches move from the journal to data.mdb, so the journal is copied first. In the other
 /// order, a batch that moves in between would be in neither copy.
 void pass_batches(const fs::path& directory, const snapshot_reader& read) {
-  const data_file_lock no_rebuild(directory, LOCK_SH); // a rewrite also wipes the journal
+  const data_file_lock no_rebuild(directory, LOCK_SH);
   std::istringstream entries(read_journal(directory / "journal"));
   or_fail(read("batches/journal", entries));
   store_dump dump(directory);

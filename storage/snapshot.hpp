@@ -8,7 +8,7 @@
 // archiver from moving records meanwhile, because they could leave a store before it is copied,
 // for a segment that the copied ledger does not list.
 //
-// The vote log is no part of a snapshot: with an old one, a node could contradict its own
+// The vote log is not part of a snapshot: with an old one, a node could contradict its own
 // votes.
 #pragma once
 

@@ -9,8 +9,9 @@
 // asks for.
 //
 // A log that is missing, or that was restored from an older copy, has forgotten votes, too.
-// `open` detects the first case and `begin` the second, and the node then votes no more with
-// this key.
+// `open` detects the first case, and `begin` a copy from before the previous start (S16.2). The
+// node then stops voting with this key. If the copy is newer, or the file next to the key was
+// restored with it, only peers can notice (S16.4).
 #pragma once
 
 #include "messages/base/keys.hpp"

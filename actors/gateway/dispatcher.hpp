@@ -2,10 +2,11 @@
 // access rule. Then it passes the request to a worker. Runs on the thread of the HTTP server,
 // and never reads the ledger.
 //
-// The order of the checks matters. The token comes before the route, so that a stranger does
-// not learn which paths exist. All checks come before the body is read, so that a stranger
-// cannot make the node buffer it. The exception is a protocol that can have its token in the
-// body: we read a limited amount, and then screen the request again.
+// The order of the checks matters. We refuse an invalid token before an unknown path, so that a
+// stranger does not learn which paths exist. We check the token before the body is read, so
+// that a stranger cannot make the node buffer it. The exceptions are logins, and protocols that
+// can have the token in the body: there we read a limited amount, and then screen the request
+// again.
 //
 // Each request gets its audit trail here, and each response of a handler commits that trail
 // before it leaves, so no handler can forget the audit log.

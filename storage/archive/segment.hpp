@@ -22,7 +22,7 @@ struct chunk_entry {
 /// An entry of the catalogue. The entries cover all heights from 1 to the last archived one.
 /// Two kinds have no object: the *gap*, which stands for the blocks that a node has not fetched
 /// since it joined from a checkpoint, and blocks that were given up (S41.6). `checked_ms` tells
-/// them apart: it is 0 whenever the blocks must be fetched.
+/// them apart: it is 0 for the gap.
 struct segment {
   block_height first = 0, last = 0;
   std::vector<lane_tip> cut_before{}, cut{}; ///< it has the batches between them

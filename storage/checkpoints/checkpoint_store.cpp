@@ -12,8 +12,8 @@ using namespace ledger_records;
 
 namespace {
 
-// S39.3: all nodes must cut the state into the same chunks. A node that has erased a row no
-// longer knows its size, so chunks are limited by the number of rows, not by bytes.
+// S39.3: all nodes must cut the state into the same chunks. So those with rows are limited by a
+// count, not by bytes (see checkpoint_store.hpp).
 constexpr std::size_t chunk_rows = 512, chunk_operations = 8192,
                       chunk_author_bytes = 256 * 1024;
 /// What one transaction reads or writes.

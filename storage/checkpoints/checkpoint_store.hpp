@@ -2,11 +2,12 @@
 // checkpoint needs any more (README.md). The stores must outlive it. Threads: each has its own
 // object, and has called allow_archive_reads; only one of them writes.
 //
-// A checkpoint is no copy of the state. The ledger stores where each chunk begins, and reads
+// A checkpoint is not a copy of the state. The ledger stores where each chunk begins, and reads
 // the chunk as of the checkpoint's height whenever it is needed, while later blocks are
-// appended. So a chunk must not depend on anything that happens later, or that differs between
-// nodes. If chunks were cut by the size of their rows, for example, a node that has erased a
-// row would cut them elsewhere, and its digest would differ from the certified one.
+// appended. So the digest of a chunk must not depend on anything that happens later, or that
+// differs between nodes. If chunks were cut by the size of their rows, for example, a node that
+// has erased a row would cut them elsewhere, and its digest would differ from the certified
+// one.
 //
 // `hash_next` goes through three phases: it completes the records of `authors`, hashes the
 // chunks from the first to the last, and links their digests from the last to the first. The

@@ -257,8 +257,9 @@ void appender::append(const ledger_commit& commit, bytes_view packed) {
 }
 
 /// Stores a fetched block below the head. The present rows and ids already include its effects,
-/// so only the indexes of the history are written. If the ledger has a live execution of this
-/// height, that one stays: an erasure has written it, and the fetched one could undo that.
+/// so we write only the block and the indexes of the history. If the ledger has a live
+/// execution of this height, that one stays: an erasure has written it, and the fetched one
+/// could undo that.
 void appender::restore(const ledger_commit& commit, bytes_view packed) {
   const auto& result = *commit.result;
   const auto height = result.height;

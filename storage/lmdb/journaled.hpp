@@ -3,7 +3,7 @@
 //
 // Votes and batches must be on disk before they are sent, so each sync delays the operations.
 // `add` therefore appends to the journal, with one sync, and keeps the records in `newest_`.
-// Only when that is not possible, `commit` moves them all to LMDB.
+// When that is not possible, it calls `commit`, which moves them all to LMDB.
 //
 // The content of the store is LMDB together with the entries of the current generation. The
 // journal can only add keys. So whatever changes or deletes a record goes through `commit`,

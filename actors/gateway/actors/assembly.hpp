@@ -2,9 +2,9 @@
 // It holds what must survive the restart of an actor, and each actor keeps it alive. Any
 // thread.
 //
-// These actors hold no handles of each other, because a restart would make it useless. Each
-// sends to an `actor_slot`, which the new actor takes over. A message for an empty slot is
-// dropped, and the callback in it then answers the client with an error.
+// These actors hold no handles of each other, because a restart would make such a handle
+// useless. Each sends to an `actor_slot`, which the new actor takes over. A message for an
+// empty slot is dropped, and the callback in it then answers the client with an error.
 #pragma once
 
 #include "actors/gateway/dispatcher.hpp"

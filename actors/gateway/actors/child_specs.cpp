@@ -1,4 +1,4 @@
-// Builds the `backend` and the settings of the gateway from the context of a node. Most of this
+// Builds the `backend` and the settings of the gateway from the context of a node. Much of this
 // file decides whether a token is valid, for which the tokens file is not enough: the chain
 // knows which tokens were replaced, and which parties have moved to another host.
 #include "actors/gateway/actors/child_specs.hpp"
@@ -34,8 +34,8 @@ std::string name_in_file(const node::context& context, const std::string& accoun
                                                   : account;
 }
 
-/// The node's operator cannot renew the tokens of such an account, so warnings about their age
-/// and expiry leave them out.
+/// A hosted party renews its own tokens; its host issues only that of admin@party. So the
+/// node's warnings about age and expiry leave them out.
 bool is_of_hosted_party(const node::context& context, const std::string& account) {
   const auto mesh = context.mesh();
   const auto party = mesh->index_of(party_of(account));

@@ -8,8 +8,8 @@ namespace tallymesh::gateway {
 
 namespace {
 
-/// How long a request waits for a reader that has not published its key. A reader that runs
-/// does so within a few blocks.
+/// How long a request waits for a reader that has not published its key. A running reader
+/// publishes it within a few blocks.
 constexpr std::chrono::seconds reader_patience{3};
 /// The chain refuses a new key if its readers change before it is shared, and we then create
 /// another one. This limits the attempts.
@@ -155,7 +155,7 @@ void node_api::check_repeated(const requester& author, submission_result& result
       status = {status.id, operation_state::refused, unreadable_receipt(searched.error())};
       continue;
     }
-    // The arguments were erased, and any repetition gets the receipt. To refuse only those that
+    // If the arguments were erased, any repetition gets the receipt. Refusing only those that
     // differ could confirm a guess of the erased values.
     if (found && found->erased) continue;
     bool is_unknown = !found;

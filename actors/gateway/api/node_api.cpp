@@ -211,8 +211,8 @@ void node_api::hand_over(const requester& caller, const waiting_client_ptr& clie
 void node_api::await_receipts(const requester& caller, const waiting_client_ptr& client,
                               const callback<submission_result>& done) {
   // The receipts that we have by now come from the ledger, and can be old. complete_receipts
-  // reads one again if it has events, and check_repeated reads its batch. Both can need the
-  // archive.
+  // may read one again if it has events, and check_repeated may read its batch. Both can need
+  // the archive.
   bool has_earlier_events = false, has_archived = false;
   for (const auto& status : client->result.operations) {
     if (!status.receipt) continue;

@@ -2,17 +2,18 @@
 // console translate to it, and it knows none of them. Shared by the gateway's actors. Its
 // functions read the ledger, so workers call them; callbacks run on any thread of the gateway.
 //
-// No function waits for a block. It reads what the ledger has, and if that is not enough, it
-// hands the client to the actor `submissions` or `subscriptions`, and returns. The callback
-// then continues on a worker if there is more to read. Otherwise three clients that wait for
-// receipts would occupy all workers of a workload.
+// No function waits for a block, because a few waiting clients would occupy all workers of a
+// workload. A function reads what the ledger has. If that is not enough, it hands the client to
+// the actor `submissions` or `subscriptions`, and returns. The callback then continues on a
+// worker if there is more to read.
 //
-// Much can change during such a wait: a token is replaced, an account loses rights, or a row is
-// erased. So streams and polls check the account again for each batch, and receipts are checked
-// for erasures just before they leave.
+// During such a wait, an account can lose rights, or a row can be erased. So streams and polls
+// check the account again for each batch, and receipts are checked for erasures just before
+// they leave.
 //
-// An operation passes through `submit`, `encrypt`, `submit_encrypted`, `hand_over` and
-// `await_receipts`; submissions.hpp has the rest of its way.
+// An operation passes through `submit`, `encrypt` (if it has encrypted values),
+// `submit_encrypted`, `hand_over` and `await_receipts`; submissions.hpp has the rest of its
+// way.
 #pragma once
 
 #include "actors/gateway/api/freshness.hpp"

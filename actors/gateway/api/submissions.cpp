@@ -290,8 +290,8 @@ void submissions::leave(const waiting_client_ptr& client) {
 }
 
 /// Answers the client. Its open operations are reported as pending. A lookup of an id that this
-/// node has not seen recently gets not_found instead. `client` is a copy, because `leave`
-/// removes the pointers that the maps hold.
+/// node has not seen recently gets not_found instead, unless the gateway is stopping. `client`
+/// is a copy, because `leave` removes the pointers that the maps hold.
 void submissions::finish(waiting_client_ptr client, bool is_stopping) {
   if (client->is_waiting) leave(client);
   auto& statuses = client->result.operations;

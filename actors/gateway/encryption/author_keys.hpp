@@ -8,8 +8,8 @@
 // use. If values could use it earlier, a crash of this node would lose the only copy of their
 // key.
 //
-// A key is replaced as soon as its readers may have changed. Otherwise a party that is no
-// longer a reader could decrypt new values with the key that it has kept.
+// `key_for` replaces a key if its readers may have changed. Otherwise a party that is no longer
+// a reader could decrypt new values with the key that it has kept.
 #pragma once
 
 #include "actors/gateway/queries/context.hpp"

@@ -20,8 +20,9 @@ namespace tallymesh::gateway {
 /// The position of an event on the chain, the same at every node. `number` counts the events of
 /// a block from 1: for each operation its changes, then its receipt; at last the block itself.
 /// 0 is before all of them. A new version of a contract comes before the changes of its
-/// operation. A new delivery or order to erase has two: its own event, then the change.
-/// A recovery is the first event of its block.
+/// operation. Each change of a delivery or of an order to erase takes two numbers: first one
+/// for the event of a new delivery or order, then one for the change. A recovery is the first
+/// event of its block.
 struct event_place {
   block_height height = 0;
   std::uint32_t number = 0;

@@ -152,7 +152,7 @@ private:
     deadline_ = clock::now() + time;
     if (!timer_runs_ || deadline_ < timer_.expiry()) start_timer();
   }
-  /// Each request moves the deadline several times, and to restart the timer each time would
+  /// Each request moves the deadline several times, and restarting the timer each time would
   /// cost too much. So the timer may expire early, and then starts again for the present
   /// deadline.
   void start_timer() {

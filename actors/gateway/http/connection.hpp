@@ -6,10 +6,10 @@
 // waits for a handler, it has none, and reads nothing, so a client that sends faster than we
 // work is slowed down by TCP.
 //
-// Whatever a request uses is a share of its account: a slot among the requests in flight, the
-// memory of its body, and that of a long response. A connection that is closed keeps these
-// until its worker has answered. Otherwise a client could send a request, have its connection
-// closed, and repeat this to queue work without limit.
+// What a request with a valid token uses counts against the share of its account: a slot among
+// the requests in flight, the memory of its body, and that of a long response. A connection
+// that is closed keeps these until its worker has answered. Otherwise a client could send a
+// request, have its connection closed, and repeat this to queue work without limit.
 #pragma once
 
 #include "actors/gateway/http/connection_list.hpp"

@@ -13,8 +13,8 @@
 // the tab, the ticket expires, and the next `tick` kills the process and removes the files.
 // Without this, an abandoned job would keep its account's only turn until its time limit.
 //
-// A file can take over the process that parses it (see README.md), so `tick` also watches the
-// memory, threads and files of each process from outside.
+// A malicious file could take over the process that parses it (see README.md), so `tick` also
+// watches the memory, threads and files of each process from outside.
 #pragma once
 
 #include "actors/gateway/api/job_requests.hpp"

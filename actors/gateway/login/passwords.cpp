@@ -194,7 +194,8 @@ result<void> password_store::verify(const api::password_login& attempt, std::int
   const auto found = passwords_.find(attempt.account);
   if (found == passwords_.end() || found->second.hash != stored->hash) return wrong_login();
   auto& entry = found->second;
-  // A lock refuses even the right factors. Otherwise an attacker could go on guessing.
+  // A locked account is refused even with the right password and code. Otherwise an attacker
+  // could go on guessing.
   if (now_ms < entry.locked_until_ms) return wrong_login();
   // False for a wrong code, which has no step, and for one that was used.
   const bool has_new_code = step > entry.last_step;

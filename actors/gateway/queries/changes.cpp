@@ -205,9 +205,9 @@ error no_such_operation(const std::string& account, const operation_id& id) {
                                            "of its block");
 }
 
-/// Without an author, the reader's own operation goes first. Otherwise we accept that of any
-/// one account: histories show the ids of other accounts, and the id alone should be enough to
-/// trace them.
+/// If no author is named, we take the reader's own operation, or else that of the only other
+/// account that has used the id. Histories show the ids of other accounts, and the id alone
+/// should be enough to trace them.
 result<receipt> receipt_named(const query_context& context, const operation_name& name) {
   const auto author = name.author.value_or(context.reader.id());
   TALLYMESH_TRY(auto found, name.height ? receipts_in_block(context, name)

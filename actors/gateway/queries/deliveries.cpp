@@ -123,8 +123,8 @@ result<inbox_page> read_inbox(const query_context& context, const inbox_query& q
                 context.node.ledger.tables.rows(deliveries_table, start, max_at_once));
   inbox_page page{{}, after};
   std::size_t page_bytes = 0;
-  // One acknowledgement must cover the page, so its numbers span less than `max_at_once`. To
-  // count deliveries is not enough, because the numbers have a gap after a recovery.
+  // One acknowledgement must cover the page, so its numbers span less than `max_at_once`.
+  // Counting deliveries is not enough, because the numbers have a gap after a recovery.
   std::optional<std::int64_t> first;
   for (const auto& stored_delivery : rows) {
     auto delivery = contracts::stored_row(stored_delivery.row);

@@ -20,7 +20,8 @@ namespace {
 /// A proof shows this much, and withholds further parts. With Base64 and handovers, it then
 /// fits into max_proof_bytes.
 constexpr std::size_t max_disclosed_bytes = std::size_t{24} << 20;
-/// More than one block has, because a deferred operation is in a batch of an earlier block.
+/// This exceeds the payload of one block, because a deferred operation is in a batch of an
+/// earlier block.
 constexpr std::size_t max_searched_batch_bytes = 4 * limits::max_block_payload_bytes;
 
 /// Errors: unavailable.

@@ -74,7 +74,8 @@ using async_handler = result<void>(const call_ptr&, const callback<Body>&);
 
 /// A handler, and the schemas that follow from its types. The constructors bring each kind of
 /// handler above into the form of `async_handler<>`, and note its structs for /v1/openapi.json.
-/// So the document cannot differ from what the handler takes and returns.
+/// A handler that parses the request or makes the response itself names them with `taking` or
+/// `returning`.
 class route_handler : public std::function<async_handler<>> {
 public:
   template <std::invocable<const call_ptr&, const responder&> Handler>

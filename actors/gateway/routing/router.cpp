@@ -111,7 +111,8 @@ route_match match_route(const std::vector<route>& routes, std::string_view metho
     (allowed += allowed.empty() ? "" : ", ") +=
         candidate.method == "GET" ? "GET, HEAD" : candidate.method;
   }
-  if (allowed.empty()) // its own reason, or a client would take it for a missing row
+  // With a plain not_found, a client would take an unknown path for a missing row.
+  if (allowed.empty())
     return {nullptr, error{errc::not_found,
                            "unknown path; see /v1/openapi.json. A proxy must pass paths on "
                            "without decoding them",

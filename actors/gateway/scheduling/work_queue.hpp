@@ -4,7 +4,7 @@
 // In a single queue, an account that sends thirty scans would delay the one scan of another
 // account by all thirty. So each account has its own line, and the line that was served goes to
 // the end. Turns alone are not enough, because a running task cannot be interrupted;
-// `next_line` also keeps a worker free.
+// `next_line` also keeps one account from taking all workers.
 //
 // Workers fetch their tasks, and a message only tells them to ask. A worker is running a task,
 // or is in `idle_`, or has been woken and will call `run_next`. A worker that ends may just

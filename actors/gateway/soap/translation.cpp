@@ -157,8 +157,8 @@ private:
 
   /// Turns the element expect or expect_row into the argument `expect`. Returns the number of
   /// these elements, so that the caller can refuse unknown ones. `key_is_beside`: the fields of
-  /// the key are their siblings, as in a delete, and a field of the table takes such a name for
-  /// itself.
+  /// the key are their siblings, as in a delete. If the table has a field with such a name, the
+  /// element then means that field.
   result<std::size_t> add_expect(const contracts::table& table, bool key_is_beside,
                                  value_map& arguments) const {
     std::size_t count = 0;

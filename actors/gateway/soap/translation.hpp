@@ -15,8 +15,9 @@ using translation = std::variant<contracts::unchecked_operation, row_name, row_q
 /// the element for itself.
 inline constexpr std::array<std::string_view, 2> freshness_elements{"consistency",
                                                                     "min_height"};
-/// The elements for the old values of fields; for "absent" or "present"; and for whether a list
-/// has the last changes, and descends. Here, too, a field takes its name for itself.
+/// `expect` has the old values of fields, and `expect_row` says "absent" or "present". The
+/// other two are options of a list. If a field of the table has such a name and could stand at
+/// the same place, the element means that field.
 inline constexpr std::string_view expect_element = "expect", expect_row_element = "expect_row",
                                   last_change_element = "last_change",
                                   descending_element = "descending";

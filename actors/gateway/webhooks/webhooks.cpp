@@ -101,8 +101,8 @@ webhooks::reading webhooks::read_events(const node_api& api, const webhook& hook
   return out;
 }
 
-/// Reads on this thread, unless the blocks are in a bucket. This thread serves all webhooks and
-/// must not wait for one, so a worker then repeats the read.
+/// Reads on this thread, unless the blocks are in a remote archive. This thread serves all
+/// webhooks and must not wait for that, so a worker then repeats the read.
 void webhooks::read(const entry_ptr& hook) {
   auto found = read_events(api_, hook->kept);
   if (found.events || !storage::would_wait(found.events.error()))

@@ -2,15 +2,15 @@
 // next one only after it has accepted the last: API.md describes it. The state of the actor
 // `webhooks`, for the thread that runs its event loop.
 //
-// Each webhook goes round `advance`, `read`, `take`, `send` and `answered`. It is always in one
-// of these states:
+// Each webhook goes round `advance`, `read`, `take`, `send` and `answered`. Between these
+// steps, it waits in one of these states:
 // - idle: it has got all events, and `wake` advances it after the next block;
 // - busy (`is_sending`): it waits for the target, or for a worker that reads the archive;
 // - paused until `pause_until`, mostly after a failure;
 // - disabled, until an administrator replays it.
 //
-// Delivery is at least once. `kept.at` passes an event only when the target has accepted it,
-// and is saved a little later, so a crash repeats events but loses none.
+// Delivery is at least once. Apart from a replay, `kept.at` passes a wanted event only when the
+// target has accepted it. It is saved a little later, so a crash repeats events but loses none.
 //
 // Events are read ahead into `ready`, and a slow target can leave them there for long. If the
 // account loses a right meanwhile, or a row is erased, they must not be sent as they are. So
@@ -70,8 +70,7 @@ private:
     std::uint64_t delivered = 0, failed = 0;
   };
   using entry_ptr = std::shared_ptr<entry>;
-  /// The result of read_events. `take` moves it into the members of `entry` with these names,
-  /// and `to` into `read_to`.
+  /// The result of read_events, which `take` moves into an `entry`.
   struct reading {
     event_place to;
     contracts::contract_set_ptr rules;

@@ -19,11 +19,10 @@
 
 namespace tallymesh::storage {
 
-/// What an order erases. `height` and `position` are those of the operation that gave it.
-/// Results of the operations up to this one are erased, if they have read the row.
+/// What an order erases.
 struct erase_bound {
-  /// Of its operation. Results of the operations up to this one are erased, if they have read
-  /// the row.
+  /// Of the operation that gave the order. Results of the operations up to this one are erased,
+  /// if they have read the row.
   block_height height = 0;
   std::uint32_t position = 0;
   erasure_reach reach{.before = {UINT64_MAX, 0}};

@@ -4,8 +4,7 @@
 //
 // The translated SQL has two kinds of values: ours (datum.hpp), and SQLite's own, which it
 // needs in WHERE, LIMIT and its text functions. An `expression` knows which kind it gives. A
-// rule never pastes an operand as it is, but asks for the kind that it needs, and gets a
-// conversion where the two differ.
+// rule asks its operand for the kind that it needs, and gets a conversion where the two differ.
 #pragma once
 
 #include "tools/sql/language/tokens.hpp"

@@ -295,7 +295,6 @@ result<void> table_reader::read_history(const client::row_key& key, row_block& r
     }
     cursor = page.next.value_or("");
   } while (!cursor.empty());
-  // Only now are the totals known.
   const auto version_slot = slot_of(schema_.identity.front());
   for (std::size_t i = 0; i < newer.size(); ++i)
     rows[first + i * width() + version_slot] =

@@ -4,10 +4,9 @@
 // Errors of all reads: those of client::connection; refused if the user interrupts the query.
 //
 // There are two ways to read. `scan` gets the whole table in large pages. `select` asks for the
-// rows of one condition, which is far cheaper once, but not for each row of a join. We cannot
-// know how often SQLite will ask. So `cost_` counts what the requests have cost, and `select`
-// declines when that reaches the cost of a scan. The caller then scans. So requests never waste
-// much more than a scan costs.
+// rows of one condition, which is far cheaper for one lookup, but not if a join repeats it for
+// each row. We cannot know how often SQLite will ask. So `cost_` counts what the requests have
+// cost, and `select` declines when that reaches the cost of a scan. The caller then scans.
 //
 // The node's indexes hold only the present. If a row had city = 'A' at our height and was
 // changed to 'B' since, the index no longer lists it under 'A'. So `read_selection` also asks

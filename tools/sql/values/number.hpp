@@ -2,9 +2,9 @@
 // an operand stems from a rounded quotient: then it loses its last decimals. Value type and
 // pure functions; any thread.
 //
-// The exception for quotients has this reason: 1/3 has 20 digits, so (1/3) * (1/3) would
-// already need 40. An error would be of no use there, since the value is not exact anyway. A
-// sum or product of exact numbers is never rounded.
+// Quotients are an exception because 1/3 has 20 digits, so (1/3) * (1/3) would already need 40.
+// An error would be of no use there, since the value is not exact anyway. A sum or product of
+// exact numbers is never rounded.
 #pragma once
 
 #include <optional>

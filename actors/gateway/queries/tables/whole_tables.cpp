@@ -139,8 +139,8 @@ result<shared_bytes> add_last_change(const query_context& context, bytes_view ro
   return shared_bytes(encode(fields));
 }
 
-/// A digest of all that decides what the reader sees of this table: its rights, the contract,
-/// and the keys that its node has got. It is part of the name of a cached table, so that a
+/// A digest of the reader's rights, the contract, and the number of rows in the table of data
+/// keys, which grows when a key is shared. It is part of the name of a cached table, so that a
 /// reader who has lost a right gets no answer from the former fingerprints.
 result<digest> rights_digest(const query_context& context, const std::string& table) {
   std::string roles(context.reader.is_admin ? contracts::admin_role : "");
@@ -251,8 +251,8 @@ result<table_digests> digest_tables(const query_context& context, block_height h
 
 /// Answers one question (contracts/comparison/README.md). It hashes the visible rows, up to the
 /// limits of a page. If that has covered the whole table, the fingerprints are cached for the
-/// next questions. Their name covers all that could change them: the compared fields and
-/// conditions, account, height, erasures and rights.
+/// next questions. Their name in the cache covers the compared fields and conditions, account,
+/// height, erasures and rights.
 result<bytes> compare_rows(const query_context& context, const std::string& table,
                            bytes_view encoded, hashed_tables& hashed) {
   const auto& ledger = context.node.ledger;
