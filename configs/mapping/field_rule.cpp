@@ -54,7 +54,7 @@ std::string with_point(std::string digits, std::size_t decimals) {
 }
 
 /// Removes thousands separators, but only if they stand before each group of three digits. So
-/// "12,50" is refused, instead of being read as 1250.
+/// with a decimal point, "12,50" is refused, instead of being read as 1250.
 std::optional<std::string> read_number(const field_rule& rule, std::string_view text) {
   const char point = rule.decimal_comma ? ',' : '.', thousands = rule.decimal_comma ? '.' : ',';
   const auto amount = split_amount(text);

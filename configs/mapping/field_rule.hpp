@@ -47,9 +47,9 @@ struct field_rule {
   day_order order = day_order::ymd;
   std::string zone;                          ///< of a datetime without an offset
   std::shared_ptr<const translation> values; ///< null: no translation
-  /// Spreadsheets compute with binary fractions, so 0.3 can arrive as 0.30000000000000004. For
-  /// numbers of workbooks, the digits after this many decimals are dropped if they are below
-  /// 1e-8.
+  /// Spreadsheets compute with binary fractions, so 0.3 can arrive as 0.30000000000000004. Such
+  /// a number of a workbook is rounded to this many decimals, if that changes it by less than
+  /// 1e-8 (`without_residue` has further limits).
   std::optional<int> residue_after = {};
 };
 

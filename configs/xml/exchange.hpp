@@ -1,9 +1,10 @@
 // An XML message of another system: what operation it means, and the answer in the sender's own
 // envelope and codes, both as a mapping describes them. Value types; any thread.
 //
-// Senders repeat a message when its answer is late or lost. If each one got a new operation id,
-// it would be executed twice. So the id is a digest of the elements that name the transaction
-// (`message_mapping::id`), and a repetition gets the result of the first message.
+// Senders repeat a message when its answer is late or lost. If the repetition got a new
+// operation id, the message would be executed twice. So the id is a digest of the elements that
+// name the transaction (`message_mapping::id`), and a repetition gets the result of the first
+// message.
 #pragma once
 
 #include "configs/mapping/message_mapping.hpp"

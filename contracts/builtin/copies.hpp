@@ -5,7 +5,8 @@
 // Erasing a row at all nodes does not remove it from a user's database. Without the register,
 // an erasure would count as complete while a copy that is offline still has the values. So a
 // node attests an order only after the copies for which it answers have confirmed it. A copy
-// that has ended is no longer awaited, but certificates name it as an exception.
+// that has ended is no longer awaited, but certificates name it as an exception, unless it has
+// confirmed the order or was reported as destroyed.
 #pragma once
 
 #include "contracts/builtin/erasure_places.hpp"

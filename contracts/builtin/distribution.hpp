@@ -48,7 +48,7 @@ result<void, refusal> distribute_by_operation(transaction& tx,
 
 /// A recovery can lose blocks whose deliveries subscribers have seen. If their numbers were
 /// used again, a subscriber would skip the new deliveries. So each inbox continues at the time
-/// of the recovery in microseconds, which no earlier number can have reached.
+/// of the recovery in microseconds, and at least a million above its last number.
 result<void, refusal> skip_numbers(transaction& tx, std::int64_t recovered_ms);
 
 /// Neither handed over nor superseded.

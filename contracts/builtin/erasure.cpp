@@ -195,7 +195,8 @@ private:
     return fields;
   }
 
-  /// Writes an order for each earlier key of these rows. Their last key has its order already.
+  /// Writes an order for each earlier key of these rows. It writes none for a last key, which
+  /// the caller orders itself if the author may reach it.
   result<void, refusal> order_keys(const std::vector<row_keys::entry>& keys,
                                    erasure_reach reach) const {
     reach.is_earlier_key = true;

@@ -195,8 +195,8 @@ private:
   }
 
   /// Brings all rows into the form of the new version. Indexes and the tables' own migrations
-  /// come first, so that the contract's `migrate` can use the new indexes. Values and
-  /// constraints are checked after it, so that it can correct rows.
+  /// come first, so that the contract's `migrate` can use the new indexes. Constraints, and the
+  /// values of the other tables, are checked after it, so that it can correct rows.
   fault convert(const std::vector<table_plan>& plans, const contract_entry& after,
                 const actor& proposer) {
     const auto left = tx_.gas_limit() - tx_.gas_used();

@@ -3,7 +3,8 @@
 //
 // A new version may narrow a type, add an index or migrate rows, and no row may break the
 // version in force. If rows were checked in one operation and the version switched in a later
-// one, a bad row could arrive in between. So both happen in the same transaction.
+// one, a bad row could arrive in between. So both happen in the same transaction, or else each
+// write in between must fit both versions.
 //
 // There are three outcomes:
 // - The version is in force, and all rows and indexes follow it.

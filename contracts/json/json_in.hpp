@@ -2,10 +2,10 @@
 // declares. Numbers with a fraction or an exponent are refused, because they could be rounded.
 // Nesting and size are limited.
 //
-// The engine checks all this again, because it cannot trust other nodes. But an operation that
-// is refused there stays on the chain, and its receipt has only a code. Here a mistake costs no
-// block, and the client gets a sentence that says what to change. So an error has the outcome
-// that the engine would give, where there is one.
+// The engine checks form, types and rights again, because it cannot trust other nodes. But an
+// operation that is refused there stays on the chain, and its receipt has only a code. Here a
+// mistake costs no block, and the client gets a sentence that says what to change. So an error
+// has the outcome that the engine would give, where there is one.
 #pragma once
 
 #include "contracts/access/principal.hpp"

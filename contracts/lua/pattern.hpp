@@ -44,7 +44,7 @@ private:
 
   // This backtracks like Lua's own matcher in lstrlib.c. `at` is a position in the text, `rule`
   // one in the pattern, and `after` the end of the class that begins at `rule`. The functions
-  // return the end of their match in the text, or `no_match`.
+  // that match or capture return the end of their match in the text, or `no_match`.
   std::size_t match(std::size_t at, std::size_t rule);
   std::size_t match_rules(std::size_t at, std::size_t rule);
   std::size_t match_most(std::size_t at, std::size_t rule, std::size_t after);

@@ -60,8 +60,8 @@ bool sandbox::may_grow(std::size_t old_size, std::size_t new_size) const {
   return !reading_ || churned_bytes_ + new_size <= limits_.churn_bytes;
 }
 
-// Lua's allocator. Here we enforce the memory limits, and take the
-// measures for surcharges. The first allocation is the state itself, and the second its stack.
+// Lua's allocator. It enforces the memory limits, and measures the sizes on which surcharges
+// depend. The first allocation is the state itself, and the second its stack.
 //
 // As Lua requires, size 0 frees, shrinking never fails, and for a new block `old_size` is the
 // type of the object.

@@ -8,8 +8,9 @@
 //
 // A leaving voter can be kept, and a node that does not vote retires at once when it is
 // removed. A recovery makes the voters that it leaves out candidates again, unless it excludes
-// them. A party keeps its number and name for ever, because rows, rights and operation ids name
-// it. If a number were used again, a newcomer would inherit all these.
+// them or they were leaving; these retire. A party keeps its number and name for ever, because
+// rows, rights and operation ids name it. If a number were used again, a newcomer would inherit
+// all these.
 #pragma once
 
 #include "contracts/model/by_name.hpp"

@@ -10,7 +10,7 @@
 
 namespace tallymesh::contracts {
 
-/// Each permission includes `metrics`, and all others but `metrics` include `read`.
+/// `read` includes `metrics`, and each later permission includes both.
 enum class permission : std::uint8_t { metrics, read, decrypt, write, settle, erase };
 
 /// Written "write" for all contracts, and "write:crm" for one.

@@ -13,7 +13,7 @@ namespace tallymesh::audit {
 /// The most that one anchor covers, and that one read returns. No line is that long.
 inline constexpr std::size_t max_span_bytes = std::size_t{4} << 20;
 inline constexpr std::int64_t day_ms = 86'400'000;
-/// A running node anchors each entry within this time. Verification counts later ones as late.
+/// Verification counts an entry as late if it was not anchored within this time.
 inline constexpr std::int64_t max_anchor_delay_ms = 2 * day_ms;
 
 /// "20261105T083000123Z.jsonl". The order of names is that of their times.

@@ -36,8 +36,7 @@ result<block_ptr> open_block(bytes body, node_index leader, const signature& sig
 
 digest block_salt(const credentials& leader, view_number view) {
   // The signature serves as a secret that only the leader can compute. It is never sent, and
-  // the signed bytes are shorter than any that a node signs for others, so nobody can obtain
-  // it.
+  // nothing else that a vote key signs has this length, so nobody can obtain it.
   const auto secret = leader.sign(encode_all(leader.domain.chain, leader.domain.epoch, view));
   return hash(digest_kind::block, {as_bytes("salt"), secret.raw});
 }

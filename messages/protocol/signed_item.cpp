@@ -45,8 +45,8 @@ credentials ed25519_credentials(node_index self, signing_domain domain, signing_
           }};
 }
 
-/// Whether an honest node signs only one digest of this kind for a position. Only then are two
-/// different ones evidence against it.
+/// Whether two different digests of this kind for one position are evidence against their
+/// signer.
 static bool is_signed_once(item_kind kind) {
   return kind == item_kind::batch || kind == item_kind::proposal || kind == item_kind::notarize
          || kind == item_kind::finalize;

@@ -2,8 +2,8 @@
 // iconv of the C library. Names are those of iconv. One thread.
 //
 // A file rarely names its encoding, and the same bytes are often valid in several. A wrong
-// guess would store other characters without any error. So the whole file is examined, and in
-// doubt the user must choose.
+// guess would store other characters without any error. So unless it has a byte order mark, the
+// whole file is examined, and in doubt the user must choose.
 #pragma once
 
 #include "messages/text/converter.hpp"

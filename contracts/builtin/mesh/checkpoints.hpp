@@ -4,7 +4,7 @@
 // A checkpoint is begun by one operation, whose block it then names. Each voter computes the
 // digest of the state after that block, and confirms it. When a quorum has confirmed the same
 // digest, the row gets it and never changes again. A new node takes that state instead of
-// executing all blocks, so it could not notice a false one from a single node.
+// executing all blocks, and needs this digest to notice a false one.
 #pragma once
 
 #include "contracts/execution/transaction.hpp"

@@ -1,7 +1,7 @@
 // The built-in contract `mesh`: how contracts are proposed, verified, voted on and activated.
 // lifecycle.lua declares its tables, CONTRACTS.md explains the process. Pure; one thread.
 //
-// The states of a proposal, and what ends each:
+// The states of a proposal, and what normally ends each:
 // - verifying: enough voters have tried the source, and sent a good verdict. Only a new version
 //   or a rollback begins here.
 // - voting: enough voters have approved. Votes can come earlier, and count then.

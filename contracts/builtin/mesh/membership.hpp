@@ -3,8 +3,8 @@
 // and OPERATIONS.md their refusals. Pure; one thread.
 //
 // A change of the voters takes three stages:
-// 1. A quorum votes for it with equal arguments. The deciding vote changes the role of the
-//    node, for example to `candidate` or `leaving`.
+// 1. A quorum votes for it with equal arguments. The deciding vote records it, for example by
+//    the role `candidate` or `leaving`.
 // 2. The nodes of the next voter set offer new vote keys with the action `ready`.
 // 3. When enough offers are there, the voter set is sealed. Consensus switches to it a few
 //    blocks later (S22). Until then, no offer is accepted and no other set is sealed.

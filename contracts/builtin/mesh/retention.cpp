@@ -106,8 +106,8 @@ private:
 std::string due_floor(const contract_set& rules, const table& table, std::int64_t time_ms) {
   if (!table.retire && table.full_name != deliveries_table) return {};
   const auto& owner = rules.owner_of(table);
-  // Nothing retires while a change is finishing or undoing. Building does not hold it up,
-  // because that phase can wait without a time limit for rows that do not fit.
+  // Nothing retires while a change of the contract is finishing or undoing. Building does not
+  // hold it up, because that phase can wait without a time limit for rows that do not fit.
   const bool is_rewritten = owner.change && owner.change->phase != change_phase::building;
   if (is_rewritten || rules.is_frozen(owner.declared.name)) return {};
   const auto days = table.retire ? table.retire->days : checkpoints::id_days;

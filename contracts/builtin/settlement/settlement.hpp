@@ -2,14 +2,14 @@
 // statements and payments. settlement.lua declares its tables, CONTRACTS.md explains them. The
 // accounts of a currency always add up to zero; a violation ends the process. Pure; one thread.
 //
-// Each entry changes two balances at once, and the statement between the two parties for its
-// period. Closing a period adds up the statements to one position for each party, and nets
-// these into payments.
+// Each entry changes two balances at once. Unless it is a payment, it also changes the
+// statement between the two parties for its period. Closing a period adds up the statements to
+// one position for each party, and nets these into payments.
 //
 // An entry is `settled` until one of its parties disputes it. A `disputed` entry leaves its
 // statement, but stays in the balances. It is then settled again (the dispute is withdrawn),
-// `replaced` by a correction, or `cancelled`. Once both parties have confirmed the statement,
-// no dispute is possible.
+// `replaced` by a correction, or `cancelled`. A payment cannot be disputed, nor can an entry
+// whose statement both parties have confirmed.
 //
 // An entry can settle a row, such as an order. Without a lock, its amount could be changed
 // after it was paid, or it could be paid twice. So the table closed_rows locks it: `closed`

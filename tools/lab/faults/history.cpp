@@ -68,7 +68,8 @@ void check_same(const std::vector<ledger_copy>& ledgers, std::vector<finding>& f
 }
 
 /// No operation may have run twice. One that was acknowledged must be in the ledger, and one
-/// that was answered as refused must not.
+/// that was answered as refused must not. A call is checked only at the node that has answered
+/// it.
 void check_operations(const client_history& clients, const ledger_copy& ledger,
                       std::vector<finding>& found) {
   std::set<operation_name> ran;

@@ -9,8 +9,8 @@ namespace {
 constexpr std::size_t tcp_segment_bytes = 1448;
 constexpr duration min_retransmission_timeout{200'000}; // as in Linux
 constexpr int fast_retransmit_acks = 3;
-/// How often one segment can be lost. That many timeouts take more than 12 s, and nodes close a
-/// silent link much earlier.
+/// How often one segment can be lost. That many timeouts take more than 12 s, and by default
+/// nodes close a silent link much earlier.
 constexpr int max_segment_losses = 6;
 
 } // namespace

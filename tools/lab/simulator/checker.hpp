@@ -3,8 +3,8 @@
 // epoch.
 //
 // It sees what no node can: the disks and messages of all nodes, also from before their
-// crashes. It keeps its own record of what each node has signed and stored, and takes nothing
-// from the memory of the machine under test.
+// crashes. It keeps its own record of what each node has signed and stored, instead of trusting
+// the machine under test for that.
 //
 // Checking only for agreement would find few bugs. A vote that is sent before it is stored
 // leads to a fork only if the node crashes right then, signs the opposite later, and faulty

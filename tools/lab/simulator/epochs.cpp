@@ -170,7 +170,8 @@ void world::change_members() {
   after(plan_.between(10'000, 600'000), [this] { change_members(); });
 }
 
-/// True if at most f voters are faulty after `change`, whichever candidates join.
+/// True if at least four voters stay after `change`, and at most f are faulty, whichever
+/// candidates join.
 bool world::tolerates(const model_members& all, const member_change& change) const {
   std::size_t staying = 0, joining = 0, faulty = 0;
   for (node_index i = 0; i < size_; ++i) {

@@ -168,8 +168,9 @@ void world::slow_disk() {
   }
 }
 
-/// Ends the faults, except that some seeds keep losing 1 % of the messages. Byzantine nodes go
-/// on until `judge` stops them.
+/// Restores the lines and starts the nodes. Some seeds keep losing 1 % of the messages, and
+/// wrong clocks and slow disks last until their planned end. Byzantine nodes go on until
+/// `judge` stops them.
 void world::heal() {
   healed_ = true;
   sleeper_ = nullptr;

@@ -6,10 +6,10 @@
 // other messages can come between any two of them. A crash drops the machines and all that
 // waits for them; `disk_` survives.
 //
-// A crash can also happen inside a call, at any commit or send. So
-// functions that go on after such a call check `running_`, or compare `life_`, which each start
-// and crash increases. Otherwise a dead node would send the rest of its messages, and the run
-// would miss the bug that this crash should reveal.
+// A crash can also happen inside a call, at any commit or send. So functions that go on after
+// such a call check `running_`, or compare `life_`, which each start and crash increases.
+// Otherwise a dead node would send the rest of its messages, and the run would miss the bug
+// that this crash should reveal.
 #pragma once
 
 #include "actors/machines/consensus/machine.hpp"

@@ -196,7 +196,7 @@ struct statement {
   load puts;
   std::vector<check> checks;
 
-  /// True if it says what must hold, false if it says what happens.
+  /// True if it lists `checks`. A check before healing, such as `live`, is an act instead.
   bool is_assertion() const {
     return type == kind::always || type == kind::within || type == kind::after_idle;
   }

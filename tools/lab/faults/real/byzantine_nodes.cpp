@@ -322,8 +322,9 @@ void byzantine_nodes::state::greet(end& side, const digest& chain) {
 }
 
 /// Handles a frame that has arrived at the end `at`. A message of a Byzantine node goes to the
-/// adversary, which decides what is sent (`post`). One of an honest node is shown to the
-/// adversary, and passed on unchanged. False if the connection must be closed.
+/// adversary, which decides what is sent (`post`), or to `falsifier` if it is the history of a
+/// liar. One of an honest node is shown to the adversary, and passed on unchanged. False if the
+/// connection must be closed.
 bool byzantine_nodes::state::take(connection& connection, end& at, link_frame frame) {
   const bool is_near = &at == &connection.near;
   auto& other = is_near ? connection.far : connection.near;

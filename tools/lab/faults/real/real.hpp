@@ -6,7 +6,7 @@
 // all operations are final on all nodes, and checks the ledgers. Acts wait in one queue of
 // timers, so whatever blocks this thread delays them. Real time makes a busy machine look like
 // a stalled mesh. So deadlines are extended with the load (pace.hpp), and a check that holds
-// late is reported as slow, not as failed.
+// within the extended time is reported as slow, not as failed.
 #pragma once
 
 #include "messages/base/result.hpp"
