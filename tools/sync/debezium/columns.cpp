@@ -78,7 +78,7 @@ private:
     return std::ranges::any_of(
         words, [&](auto word) { return source_type_.find(word) != std::string::npos; });
   }
-  /// K7: whether it is an array for which PostgreSQL's connector writes NULL instead of its
+  /// K7: whether it is an array for which PostgreSQL's connector may write NULL instead of its
   /// placeholder. We could not tell that from a real NULL. Without the type of the column, only
   /// the size of the elements is known.
   bool lacks_placeholder() const {

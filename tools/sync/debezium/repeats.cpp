@@ -253,7 +253,8 @@ bool repeat_filter::is_new_by_effect(const source_position& last, const event& c
   return second > last.second() || continues || effects_.lacks(hashes.effect, second);
 }
 
-/// For a change with a position in the log. There are four cases:
+/// For a change with a position in the log. It is in doubt if it can be a repeat from another
+/// server of MySQL. Otherwise there are four cases:
 ///
 /// - It comes after the last change, in the same log. It is new.
 /// - It was committed later, but its position does not follow. It is new, in another log.

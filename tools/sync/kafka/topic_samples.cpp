@@ -106,8 +106,8 @@ std::string doubt_in(const topic_sample& sample, const std::string& topic) {
 
 } // namespace
 
-/// A topic that has grown is sampled again only while its sample has no change. All that we can
-/// learn from a further record is that the topic gets changes, and not only a snapshot.
+/// A topic that has grown is sampled again only while its sample has no change. One change
+/// already shows that the topic gets more than a snapshot.
 result<void> partition_finder::update_samples(const std::vector<std::string>& topics) {
   const auto partitions = partitions_in(catalog_, topics);
   if (partitions.empty()) return {};

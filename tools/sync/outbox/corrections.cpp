@@ -54,10 +54,10 @@ std::string with_fields(const table_binding& binding, const std::string& text,
   return json::serialize(*row);
 }
 
-/// Rewrites the entries of a row so that none has the refused values. Each field that the
-/// refused entry has changed gets the last value that a later entry gives it. If the row is
-/// deleted in the end, it gets its old value instead, and a refused insert is dropped with all
-/// that follow it. Returns whether the history had a correction.
+/// Replaces the refused values in the entries of a row. Each field that the refused entry has
+/// changed, except counters and the key, gets the last value that a later entry gives it. If
+/// the row is deleted in the end, it gets its old value instead, and a refused insert is
+/// dropped with all that follow it. Returns whether the history had a correction.
 result<bool> correct(local_database& local, const plan& planned, const row_history& history) {
   if (history.size() < 2) return false;
   const auto& sql = local.sql();
@@ -103,8 +103,8 @@ result<bool> correct(local_database& local, const plan& planned, const row_histo
 
 /// The application goes on writing meanwhile, so the order matters. We read the corrections
 /// first, and the transactions to join after that, so that each correction is in one of them.
-/// Otherwise the chain could get a corrected value ahead of the rest of its transaction. A row
-/// of an initial load belongs to no transaction, so nothing is joined for it.
+/// Otherwise the chain could get a corrected value ahead of the rest of its transaction.
+/// Nothing is joined if the only refused row is of an initial load, which is no transaction.
 result<std::uint64_t> take_corrections(local_database& local, const entry_decoder& decoder,
                                        const std::string& failed) {
   TALLYMESH_TRY(const auto causes,

@@ -213,8 +213,9 @@ result<decided> decide(local_database& local, const entry_decoder* decoder,
     }
     return add(decide_chain_deletes(local, entries, choice));
   };
-  // The applier can add deletes to the inbox at any time, and does not wait for us. So in
-  // PostgreSQL we work in a snapshot, to decide exactly the deletes that we have counted.
+  // The applier can add deletes to the inbox at any time, and does not wait for us. So if all
+  // of these are selected, we work in a snapshot. In PostgreSQL, we then decide exactly the
+  // deletes that we have counted.
   TALLYMESH_CHECK(local.transaction(mark_all, entries.chain_deletes ? "begin_load" : "begin"));
   return done;
 }
@@ -283,7 +284,7 @@ result<bool> decide_version(local_database& local, const entry_decoder* decoder,
 }
 
 /// This takes several transactions. If it is interrupted between them, the entries are only
-/// retried with their old conditions. They then fail again, and a person decides again.
+/// retried with their old conditions. If they fail again, a person decides again.
 result<bool> replace_version(local_database& local, std::uint64_t number,
                              const std::string& version, const std::string& seen_json) {
   const auto& sql = local.sql();

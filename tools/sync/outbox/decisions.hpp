@@ -70,9 +70,9 @@ result<decided> decide(local_database& local, const entry_decoder* decoder,
 /// result, `dependents` are the later transactions that go along.
 result<decided> retry_corrected(local_database& local, const entry_decoder& decoder,
                                 const selection& entries);
-/// Tells the sender that the outbox has changed under it. A round that has begun before this
-/// call stores nothing, because it has read the entries without the decision. Within a
-/// transaction, the sender waits for the end of that.
+/// Tells the sender that the outbox has changed under it. A round that began while entries were
+/// stuck then stores nothing more, because it may have read them without the decision. Call it
+/// first in the transaction of a decision, so that such a round waits for the commit.
 result<void> note_decision(local_database& local);
 
 /// The version of a failed entry, which changes with each decision about it. A decision from

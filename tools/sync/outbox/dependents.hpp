@@ -50,7 +50,8 @@ public:
   /// Within a transaction. The sender carries it out.
   result<void> discard(local_database& local, const ids& transactions, decision choice) const;
   /// Within a transaction. Joins these transactions into one. They must include all their
-  /// dependents. Errors: also refused, if one is paused, partly sent, or not captured.
+  /// dependents. Errors: also refused, if one is paused, partly sent, not captured, or of an
+  /// initial load.
   result<void> join(local_database& local, const ids& transactions) const;
 
 private:

@@ -112,7 +112,7 @@ read_entries_of_rows(local_database& local, const plan& planned,
 
 namespace {
 
-/// Retries the entry with its whole transaction.
+/// Retries the entry with the others of its operation.
 result<void> retry(local_database& local, const stored_entry& row) {
   const auto& sql = local.sql();
   const auto transaction =

@@ -47,7 +47,7 @@ public:
   /// parts, also those that the sender has not read.
   result<void> split(const entry& first);
   result<void> set_stage(const end_mark& mark, sending::split_stage stage);
-  /// Moves each transaction on whose parts all have their outcome or are postponed. If there
+  /// Advances each transaction whose parts all have their outcome or are postponed. If there
   /// are postponed parts, they go again. Otherwise, if some parts were discarded, it takes the
   /// others back. Otherwise it releases the mark. Returns whether there was such a transaction.
   result<bool> finish();

@@ -331,7 +331,8 @@ result<void> held_store::add_compared(const std::set<row_key>& keys) {
 }
 
 /// The detail of a refusal can quote an erased value. So a refused row also loses its detail
-/// and becomes waiting, and the next repair judges it anew.
+/// and becomes waiting, and the next repair judges it anew. An anonymised row that was held
+/// after the order stays refused.
 result<void> held_store::purge(const erased_row& order, chain_view& chain) {
   const auto* binding = plan_.of_local(order.local_table);
   if (binding == nullptr || !binding->sends_by_log) return {};

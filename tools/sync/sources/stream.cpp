@@ -68,7 +68,7 @@ private:
 
   /// Calls `work` with an open source and sender, and drops both after an error. A server can
   /// end a stream that is not read, as during a long load. We then open it again and repeat the
-  /// work, but only once, so that a lasting error is reported.
+  /// work, but only once in the life of this object, so that a lasting error is reported.
   template <class Work>
   std::invoke_result_t<Work> when_open(const Work& work) {
     if (!plan_.can_send) return {};

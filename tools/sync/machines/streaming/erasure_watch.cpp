@@ -55,8 +55,8 @@ void erasure_watch::screen(std::span<logged_change> changes) {
     }
     if (change.begins_another) deleted.clear();
     const bool moves = !change.old_key.empty();
-    // Another row takes this key, so the erased one is no longer there. With a deferred key
-    // that does not follow, because the erased row can leave after the other one has come.
+    // Another row takes this key, so the erased one is no longer there. A deferred key is the
+    // exception, because the erased row can leave it after the other one has come.
     if (moves && !change.table->has_deferred_key) rows_.erase(change.key);
     const auto [first, end] = rows_.equal_range(moves ? change.old_key : change.key);
     const bool is_replace = change.is_insert && deleted.contains(change.key);

@@ -93,9 +93,9 @@ const held_row* holder::find_row(const row_key& key) const {
 /// Each change needs `all_rows_of` its table, so it waits if the whole table does. `is_held`:
 /// the footprint is for holding the change, and not for asking whether it must wait.
 ///
-/// The two differ for rows without a key. These hold up no others. But a repair finds them by
-/// comparing their whole table, so it cannot tell whose they are, and all that wait must be in
-/// one group.
+/// Rows without a key count only with `is_held`, because they hold up no others. But a repair
+/// finds them by comparing their whole table, so it cannot tell whose they are, and all that
+/// wait must be in one group.
 footprint holder::footprint_of(const logged_change& change, bool is_held) const {
   footprint found{.needs = {all_rows_of(change.key.table).to_text()}};
   if (is_provided(change.key))

@@ -13,13 +13,13 @@
 //
 // The status of a row is one of these:
 //
-//   waiting          It is held only because of its group.
-//   refused, paused  It is a *cause*. A group can be repaired once it has none.
+//   waiting          It waits only for the repair of its group.
+//   refused, paused  It is a *cause*: its group waits for a decision or a correction.
 //   discarded        A person has given it up. It is in no group, and holds up nothing.
 //
 // A key is in at most one group, so a transaction that touches two groups merges them. An
-// erased row is held *apart*, outside the group of its transaction, so that the rest of that
-// can go on (L7).
+// erased row is no cause. It is held *apart*, outside the group of its transaction, so that the
+// rest of that can go on (L7).
 #pragma once
 
 #include "tools/sync/machines/holds.hpp"
@@ -46,7 +46,7 @@ struct row_version {
   bool is_erased() const { return !erased.key.empty(); }
 };
 
-/// What is held under one key. Not all keys are those of rows:
+/// What is held under one key. Not all keys are those of rows. For example:
 ///
 /// - `all_rows_of` a table: any of its rows can differ, as after a TRUNCATE or a gap.
 /// - A table with an empty `hex`: its rows without a key.
@@ -118,9 +118,9 @@ public:
   /// After its last changes. `open_id`: of its parts that the chain has, if any.
   void end(const context& transaction, const streaming::transaction& whole,
            const std::string& open_id);
-  /// For each change of a transaction that goes on. If the change concerns a row that is erased
-  /// (L7) or discarded, this holds it, and returns true. The transaction is then sent without
-  /// it.
+  /// For each change of a transaction that goes on. If a person has given the change up, or it
+  /// touches the key of an erased row (L7) or of another row that is held apart, this holds it,
+  /// and returns true. The transaction is then sent without it.
   bool holds_apart(context& transaction, const logged_change& change);
   /// R2.7: the repair of the group will end this transaction.
   void keep_open(std::uint64_t group, const std::string& id);

@@ -22,8 +22,9 @@ public:
   /// R2.9: the blocked tables that it can be. One that was renamed or dropped has no oid.
   std::vector<const table_binding*> blocked_as(std::uint32_t oid) const;
   /// Nothing if the change cannot be trusted, because the log has other columns, partitions or
-  /// another replica identity than the plan. Its whole table then needs a repair (L2). For a
-  /// blocked table, the result is only what the names of the columns suggest.
+  /// another replica identity than the plan, or its old key cannot be read. Its whole table
+  /// then needs a repair (L2). For a blocked table, the result is only what the names of the
+  /// columns suggest.
   std::optional<streaming::logged_change> read(const pgoutput::change& change);
 
 private:

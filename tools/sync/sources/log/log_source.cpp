@@ -159,7 +159,7 @@ public:
   }
 
   void wait(std::chrono::milliseconds pause) override {
-    // Normally we wait for data on the stream. But each commit in other tables causes a
+    // Normally we wait for data on the stream. But each commit in other tables can cause a
     // keepalive, which would wake us for nothing. So after a keepalive, we sleep instead.
     if (snapshot_ && snapshot_->link)
       snapshot_->link->wait(link_ ? pause : 500ms);

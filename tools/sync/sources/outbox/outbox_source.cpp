@@ -42,7 +42,8 @@ public:
   result<void> maintain() override {
     TALLYMESH_CHECK(sender_.detect_truncates());
     // A comparison chooses a height, and then needs the entries above it, to tell unsent
-    // changes from differences. So we remove only entries that were finished 30 seconds ago.
+    // changes from differences. So an entry that this source has finished stays for at least 30
+    // seconds.
     if (const auto now = std::chrono::steady_clock::now(); now >= next_settling_) {
       next_settling_ = now + std::chrono::seconds(30);
       settled_height_ = newest_height_;

@@ -303,9 +303,9 @@ result<bool> sender_driver::is_behind_held() {
 }
 
 /// R7.8. The entry of an update leaves out long values that it does not change, but an
-/// overwrite must send the whole row. We take the missing values from the other entries of the
-/// row. A value that none of them has was not changed by them, so the table has it. Anonymised
-/// fields stay out, although the table can still have their values.
+/// overwrite must send the whole row. We take the missing values from the row's other entries
+/// in the window, and otherwise from the table. Anonymised fields stay out, although the table
+/// can still have their values.
 result<void> sender_driver::complete_overwrites(sending::window_read& window) {
   unit entries;
   for (auto& change : window.entries)
@@ -659,8 +659,8 @@ result<sending::receipt> sender_driver::receipt_in(api::result_line response,
 /// happens after the window was read, but before the held entries were. The round has then seen
 /// them in neither, and would let later changes overtake them. If it happens after both, the
 /// round would hold entries behind one that no longer waits, and nothing would release them. So
-/// a round that finds a new decision stores nothing, and ends. That is as safe as a crash at
-/// this point.
+/// a round that finds a new decision stores nothing more, and ends. That is as safe as a crash
+/// at this point.
 sender_driver::answer sender_driver::carry_out(const sending::persist& request) {
   refused_rows_.insert(request.anonymised.begin(), request.anonymised.end());
   TALLYMESH_CHECK(local_.transaction([&]() -> result<void> {

@@ -2,10 +2,10 @@
 // those of the database and the gateway. The sender's thread.
 //
 // If an application truncates such a table and fills it again, the outbox shows only the
-// inserts, and partners would keep the old rows unnoticed. So each such table has a *witness*:
-// one of its rows, which a TRUNCATE would remove like all others. The table is compared with
-// the chain if the witness is inserted again, is gone without a delete, or is deleted and
-// leaves no older row behind.
+// inserts, and partners would keep the old rows unnoticed. So each such table with a key has a
+// *witness*: one of its rows, which a TRUNCATE would remove like all others. The table is
+// compared with the chain if the witness is inserted again, is gone without a delete, or is
+// deleted and leaves no older row behind.
 #pragma once
 
 #include "tools/sync/survey.hpp"
