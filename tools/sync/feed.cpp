@@ -160,8 +160,8 @@ result<std::string> rules_version(chain_view& chain, const std::vector<std::stri
   return joined(parts);
 }
 
-/// A recovery uses the heights of lost blocks again. So an id in the blocks after one ends with
-/// its fingerprint, which tells it from the same position of the lost chain.
+/// A recovery uses the heights of lost blocks again. So the ids of later events end with the
+/// recovery's fingerprint, which distinguishes them from those of the lost blocks.
 std::string id_after(const client::session& session, std::uint64_t height) {
   std::string suffix;
   for (const auto& recovery : session.recoveries)

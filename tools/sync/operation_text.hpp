@@ -14,9 +14,10 @@ std::string operation_text(const std::string& id, const std::vector<const step*>
 /// The same for entries that have their id and their steps. `instance`: of the database.
 std::string operation_text(const unit& entries, const std::string& instance);
 
-/// A line with several transactions. Steps of the same table and fields go into one set, which
-/// names these only once. So the line also has an `order`: for each transaction, the set from
-/// which each of its rows comes. `whole`: see whole_of.
+/// A line with several transactions. Deletes from one table, and stores of the same fields
+/// without additions, go into one set, which names table and fields only once. So the line also
+/// has an `order`: for each transaction, the set from which each of its rows comes. `whole`:
+/// see whole_of.
 std::string ordered_text(const std::string& id,
                          const std::vector<std::vector<const step*>>& transactions,
                          const std::string& whole);

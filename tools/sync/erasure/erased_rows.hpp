@@ -54,10 +54,10 @@ struct erased_row {
 result<bool> covers(chain_view& chain, const erased_row& order, const std::string& identity);
 
 /// R4.9: whether this local row can be an erased one. In a gap of the log, a row whose erasure
-/// is open can have got any key. So each row is in doubt that the chain lacks, or has with
-/// other values in the erased fields. `on_chain`: the last change of the key that `row` would
-/// replace. Fields that are anonymised there do not count, because the chain refuses values for
-/// them.
+/// is open can have got any key. So a row is in doubt if it has a value in an erased field, and
+/// the chain's row lacks that value. If the chain has a row, and the table has personal fields,
+/// only these are compared. Fields that are anonymised on the chain do not count, because it
+/// refuses values for them. `on_chain`: the last change of the key that `row` would replace.
 bool may_be_erased(const value_map& row, const last_change& on_chain,
                    std::span<const erased_row> orders, const table_binding& binding);
 

@@ -30,8 +30,9 @@ class brake {
 public:
   static constexpr std::uint64_t interval_ms = 300'000;
 
-  /// The tables because of which the transaction must pause: those that it empties, and as few
-  /// others as bring the total down to `max_deletes`. Empty if it may go on.
+  /// The tables because of which the transaction must pause: those with the largest losses,
+  /// until the total is down to `max_deletes`, and those that it empties of at least
+  /// `min_emptying_deletes` rows. Empty if it may go on.
   std::set<std::string> tables_to_pause(const table_changes& transaction,
                                         std::uint64_t max_deletes, std::uint64_t time_ms) const;
   /// Counts a transaction that goes on.

@@ -96,9 +96,9 @@ step overwriting_step(const entry& change) {
   return store;
 }
 
-/// R3.3: sends the values of a column that has become shared. Its condition is that the row
-/// exists, and that these fields are empty. So it replaces no value of the chain, and creates
-/// no row.
+/// R3.3: sends the values of a column that has become shared. The row must exist, so it creates
+/// none. Unless the entry overwrites, the fields that the account can read must also be empty
+/// on the chain.
 step backfill_step(const entry& change) {
   auto expected =
       change.overwrites() ? value_map() : expected_values(*change.table, *change.after);
@@ -122,8 +122,8 @@ step adding_insert_step(const entry& change) {
 }
 
 /// An operation has a limited size, and an update has each changed value twice: the old one is
-/// its condition. So a long old value is replaced by its digest. Short ones stay readable for
-/// people.
+/// its condition. So a long old value is replaced by its digest, if its field allows that.
+/// Short ones stay readable for people.
 void shorten_condition(const captured_table& table, step& change) {
   constexpr std::size_t max_value_bytes = 4096;
   auto* expected = change.expect.as<value_map>();
@@ -550,7 +550,7 @@ value_map first_additions(const entry& change) {
 /// Two writers can insert the same key, such as the first sale of a day, and then both amounts
 /// must count. But if this database has had the row before, it has lost it, and now inserts the
 /// whole sum again. To add that would count it twice. So an insert adds only if all additions
-/// so far were of others. These it must not replace, even with `on_conflict = "local"`.
+/// so far were of others. It never replaces such a row, even with `on_conflict = "local"`.
 /// `create` fails as a conflict if the chain has the row.
 insert_way way_to_insert(const entry& change, const chain_row& row) {
   if (row.state != chain_row::presence::present) return insert_way::create;

@@ -2,10 +2,10 @@
 //
 // An entry is either a change that was captured, with images of the row before and after it, or
 // a request that an application has written. Partners can change the same row before ours
-// reaches the chain. So the step of a captured change has the old values as its condition, and
-// the chain reports a conflict where a plain store would overwrite the partner's change. An
-// update names only the fields that it has changed, and a counter only its difference, so that
-// other changes merge.
+// reaches the chain. So the step of a captured change normally has the old values as its
+// condition, and the chain reports a conflict where a plain store would overwrite the partner's
+// change. An update names only the fields that it has changed, and a counter only its
+// difference, so that other changes merge.
 #pragma once
 
 #include "tools/sync/machines/holds.hpp"
@@ -47,9 +47,9 @@ constexpr auto names_of(entry_action) {
                     "delete", "store",    "call",   "rekey"};
 }
 
-/// What is to be done with an entry. A person decides, with two exceptions: the set-up writes
-/// `pause` (R7.6), and `yield` is the discard that `on_conflict = "chain"` makes. `replace`
-/// overwrites only what the person has seen (R4.6).
+/// What is to be done with an entry. Usually a person decides. But the set-up writes `pause`
+/// (R7.6), and an erasure can write `retry`. `yield` is the discard that
+/// `on_conflict = "chain"` makes. `replace` overwrites only what the person has seen (R4.6).
 enum class decision { none, retry, overwrite, confirm, discard, pause, replace, yield };
 constexpr auto names_of(decision) {
   return std::array{"",        "retry", "overwrite", "confirm",

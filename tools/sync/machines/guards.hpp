@@ -54,11 +54,10 @@ enum class identity_store {
   host, ///< in a file of the state, of which each standby of the process has its own
 };
 
-/// R5.4: decides whether this database may send. A copy for tests has the same outbox and the
-/// same account as production, and would send its test data to all partners. A standby after a
-/// fail-over has them too, but must go on without a person. So a database with another name is
-/// a copy. One at another location is a successor only if it has the same lineage, and the
-/// earlier process no longer reports.
+/// R5.4: decides whether this database may send. A copy for tests must not, but a standby must
+/// go on after a fail-over without a person. Both have the outbox and the account of the
+/// original. So a database with another name is a copy. One at another location is a successor
+/// only if it has the same lineage, and the earlier process no longer reports.
 ///
 /// `recorded`: where this database was when it last ran. `reported`: see last_sender.
 origin origin_of(const database_identity& recorded, const database_identity& here,

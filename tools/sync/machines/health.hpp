@@ -4,7 +4,7 @@
 //
 // The absence of errors proves nothing. A process that was killed has no conflicts and no
 // rejected rows, while its copy falls behind for days. So the callers only collect evidence,
-// and a sign of life and both lags must be among it.
+// which must include the state of the process and, except after `run --once`, both lags.
 #pragma once
 
 #include <array>

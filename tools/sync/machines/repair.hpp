@@ -4,8 +4,7 @@
 //
 // To copy one side over the other would destroy data. A row that only the database has may be
 // hidden from the account on the chain, or erased there. A row that only the chain has may be a
-// partner's insert that is still on its way. So a remedy removes or inserts a row only on the
-// evidence that the functions below name.
+// partner's insert that is still on its way.
 #pragma once
 
 #include "tools/sync/machines/streaming/held_rows.hpp"

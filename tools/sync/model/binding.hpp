@@ -2,8 +2,9 @@
 // of rows in both directions. Value types; any thread.
 //
 // Both directions must agree: a value that `cell_for` writes must be read back as the same
-// field value. The applier checks that after each write (R2.3), and comparisons rely on it.
-// That is why a table that is written needs a mapping that can be reversed (R3.2).
+// field value. The applier checks that when it writes the application's tables (R2.3), and
+// comparisons rely on it. That is why a table that is written needs a mapping that can be
+// reversed (R3.2).
 #pragma once
 
 #include "configs/mapping/field_rule.hpp"

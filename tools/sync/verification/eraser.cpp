@@ -359,7 +359,7 @@ result<bool> eraser::purge_old_pages() {
 }
 
 /// The chain takes one confirmation for all orders of an operation. So it is sent when none of
-/// them is open, and says `kept` if any of them is.
+/// them is open, and says `kept` if the row of any order was kept.
 result<void> eraser::confirm(copy_registration& copy) {
   // Behind Kafka, a new or old state cannot see again what has ended the confirmed orders.
   TALLYMESH_TRY(const auto settled_height, plan_.log.is_kafka ? rows_.read_new_orders() : 0);

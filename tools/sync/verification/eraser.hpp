@@ -10,8 +10,8 @@
 //
 // Each call examines the open orders anew, so a crash only repeats work. erasure_stage has the
 // states of an order, of which `erased` and `kept` are final. A confirmation cannot be taken
-// back. So while it is unclear where the row is, no row is written, and the order does not end
-// as `erased`.
+// back. So while a row with values may or may not be the erased one, we do not write it, and
+// the order does not end as `erased`.
 #pragma once
 
 #include "tools/sync/copy_registration.hpp"

@@ -54,9 +54,9 @@ result<void> add_from_local(repair& out, const table_binding& binding, const dif
         return &other != &binding && other.settings.sends()
                && other.settings.chain == binding.settings.chain;
       });
-  // A local row with a value that does not fit its field cannot be sent. And a row that this
-  // table lacks must not be deleted if it can be of another table that sends to the same one on
-  // the chain.
+  // A local row with a value that does not fit its field cannot be sent. If a second local
+  // table sends to the same table of the chain, a row that this one lacks may come from there,
+  // and must not be deleted.
   if (facts.is_local ? row->values.size() < binding.fields.size() : has_other_source) return {};
   if (!found.on_chain) {
     TALLYMESH_TRY(const auto last, last_change_of(chain.node, *binding.declared, found.key));

@@ -42,8 +42,8 @@ result<origin_check::last_report> origin_check::ask_node() const {
   last_report newest;
   for (const auto& report : reports) {
     const auto age_ms = report.age_ms;
-    // Any account could claim our instance, so only our own account's reports count. Only those
-    // have the member `problem`.
+    // Any account could claim our instance, so only our own account's reports count. The node
+    // shows the member `problem` only in these.
     if (!report.problem || report.instance != instance_ || instance_.empty()
         || (newest.sender && newest.age_ms < age_ms))
       continue;

@@ -8,8 +8,8 @@
 //
 // If a contract, a table or the file changes so that the plan no longer holds, the part that
 // notices it returns the error expired, and the next attempt begins with a new plan. So a
-// change of the schema, a lost connection and a crash all take the same path, and nothing that
-// must last may be kept only in memory.
+// change of the schema, a lost connection and a crash all take the same path. Whatever must
+// outlast an attempt has to be stored.
 #pragma once
 
 #include "tools/sync/commands/status/status.hpp"

@@ -20,7 +20,7 @@ void log_line(const std::string& text);
 
 /// After SIGINT or SIGTERM, `is_stopping` asks the work to end. If it has not ended a few
 /// seconds later, the process exits with `if_blocked`. That loses nothing, since it may be
-/// killed at any time. A second signal ends it at once.
+/// killed at any time. The same signal a second time ends it at once.
 void stop_on_signals(exit_code if_blocked);
 bool is_stopping();
 

@@ -5,8 +5,8 @@
 // Two writers would each replace the last file and the manifest with their own, and one that
 // starts would remove the other's new files as uncommitted. The lease is an object with an
 // owner and an end, which the writer renews. It is read again before each write, so a process
-// that was frozen beyond that end stops. This is no fencing: a write that is already under way
-// still arrives.
+// that was frozen stops if another one has taken over meanwhile. This is no fencing: a write
+// that is already under way still arrives.
 #pragma once
 
 #include "messages/base/file_descriptor.hpp"

@@ -265,8 +265,8 @@ result<void> applier_driver::check_for_new_rights(std::span<const chain_event> e
       if (!binding.receives || (!is_account && !is_other_version)) continue;
       has_changed = true;
       // If the version is newer than this plan, the next plan compares the tables with it, and
-      // loads only what it must. No plan has seen a version that was already replaced when this
-      // one was made. So that forces a load, as a changed account does.
+      // loads only what it must. If the version was replaced before this plan was made, no plan
+      // has seen it. That forces a load, as a changed account does.
       if (!is_account && event.height() > plan_.height) continue;
       TALLYMESH_CHECK(local_.change_table(binding.settings.local, table_events::invalidated{}));
       TALLYMESH_CHECK(
@@ -300,10 +300,10 @@ result<void> applier_driver::suspect_unapplied(std::span<const chain_event> even
   return {};
 }
 
-/// The operations among these that carry changes which were captured here. The tables have
-/// those changes already, so they need no write. The author does not tell, because the account
-/// also sends requests and reversals, and a restored database can lack what it has once sent.
-/// So the outbox is asked. Also updates `in_flight_`.
+/// Finds the operations that carry changes which were captured here, and which the tables
+/// therefore have already. The author alone does not identify them, because the account also
+/// sends requests and reversals, and a restored database can lack what it has once sent. So the
+/// outbox is asked. Also updates `in_flight_`.
 result<applier_driver::own_operation_map>
 applier_driver::own_operations(std::span<const chain_event> events) {
   std::map<std::string, std::uint64_t> heights;

@@ -16,8 +16,8 @@ static bool is_left_to_eraser(const chain_event& event) {
 
 /// An event does not always have values that we can write. An erasure also removes them from
 /// earlier events, and a row of an earlier version may not fit the present fields. The change
-/// then keeps its default action `refresh`, so that the applier fetches the row. Or there is
-/// none, if the erasure that follows does all that is needed.
+/// then keeps its default action `refresh`, so that the applier fetches the row. If the erasure
+/// that follows does all that is needed, no change is returned.
 std::optional<row_change> local_change_in(const table_binding& binding,
                                           const chain_event& event) {
   const auto& declared = *binding.declared;

@@ -15,9 +15,9 @@ std::optional<row_change> local_change_in(const table_binding& binding,
 std::optional<row_change> mirrored_change_in(const table_binding& binding,
                                              const chain_event& event);
 
-/// Appends the change of this event, with the name of its transaction. R2.7: before the changes
-/// of a part of a large transaction, it puts one of that transaction's
-/// row_kind::open_transaction.
+/// Appends the change of this event, with the name of its transaction. R2.7: if the event is in
+/// a part of a large transaction, it also ties that part to the transaction's
+/// row_kind::open_transaction, except for erasures and our own changes.
 void append_change(std::vector<row_change>& changes, row_change change,
                    const chain_event& event);
 /// R6.9: a delete and a store in one transaction leave the same row. If the values of the store

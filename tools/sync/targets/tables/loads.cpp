@@ -1,10 +1,10 @@
 // The part of applier_driver that fills tables from snapshots.
 //
-// Mirrors belong to us, and their readers must see all of them at one height. So they are
-// emptied and filled in one transaction, which also sets the cursor. The application's tables
-// are in use, and have values of their own. They first follow the events up to that height.
-// Then they get the rows that they lack, in short transactions, and a catch-up if they may have
-// missed changes.
+// Mirrors belong to us, and their readers must see all of them at one height. So those that
+// need a load are emptied and filled in one transaction, which also sets the cursor. The
+// application's tables are in use, and have values of their own. They first follow the events
+// up to that height. Then they get the rows that they lack, in short transactions, and a
+// catch-up if they may have missed changes.
 #include "tools/sync/targets/tables/applier_driver.hpp"
 
 #include "contracts/rows/row.hpp"
@@ -288,8 +288,9 @@ result<void> applier_driver::insert_missing_rows(const table_binding& binding,
 }
 
 /// R1.5: the table may have missed changes, and no event will bring them. So it is compared
-/// with the chain, and each row that differs or was skipped gets a request in the inbox. The
-/// applier then decides by the row's history which local values are only outdated.
+/// with the chain, and the keys of the rows that differ or were skipped go into the inbox as
+/// requests. The applier then decides by the row's history which local values are only
+/// outdated.
 result<void> applier_driver::catch_up(const table_binding& binding,
                                       const progress_report& count) {
   TALLYMESH_TRY(const auto compared,

@@ -7,8 +7,9 @@ namespace tallymesh::tally::sync {
 
 /// A larger group is written in pages of so many rows.
 constexpr std::size_t max_page_rows = 1000;
-/// The most rows in a batch of single rows and small groups. It is large because the rows of a
-/// load can refer to each other in circles, and then pass only in one batch.
+/// A batch of single rows and small groups ends when it has this many rows. The limit is high
+/// because the rows of a load can refer to each other in circles, and then pass only in one
+/// batch.
 constexpr std::size_t max_batch_rows = 20'000;
 /// The most rows in the last page of a large group, which takes all that no other page could
 /// apply.

@@ -8,9 +8,9 @@
 // keys and deferred constraints. A partner could then insert a row without its parent. So where
 // the database does not check a constraint at once, we check it with queries (R2.4).
 //
-// Our own capture is never switched off (R5.2). So our writes appear in the outbox, and would
-// go back to the chain. So whoever writes rows must call `take_captured` before the commit
-// (R2.2).
+// Our own capture is never switched off (R5.2). Our writes therefore appear in the outbox, and
+// would go back to the chain. So whoever writes rows must call `take_captured` before the
+// commit (R2.2).
 #pragma once
 
 #include "tools/sync/outbox/entries.hpp"
@@ -117,9 +117,9 @@ public:
                             const std::string& condition);
   result<void> remove(const local_table& table, const std::string& condition);
   /// The catalog can hide foreign keys from us, and a delete must neither break nor follow one
-  /// of those. So it has two parts. This one deletes with foreign keys on, so that they can
-  /// refuse it, and rolls that back. It does nothing unless `remove_alone` is going to switch
-  /// them off.
+  /// of those. So a delete has two parts. This one deletes with foreign keys on, so that they
+  /// can refuse it, and rolls that back. It does nothing unless `remove_alone` is going to
+  /// switch them off.
   result<void> probe_removal(const local_table& table, const std::string& condition);
   /// The second part deletes with foreign keys off, if the database can do that, so that no
   /// cascade removes other rows.
