@@ -75,6 +75,9 @@ std::int64_t text_length(const field& type) {
   }
 }
 
+/// Whether a column for texts keeps each value of `type` unchanged. Besides its length, a
+/// narrow character set can lose characters, and a padded column trailing spaces. The types
+/// `tinytext` and `text` of MariaDB and MySQL limit bytes, of which a character can have four.
 /// `own`: the field that the column would get.
 bool text_takes_all(const dialect& sql, const local_column& column, const field& own,
                     const field& type) {

@@ -1,6 +1,10 @@
 // Whether the values of a field arrive exactly in a column of the application. Only the pairs
 // of types that tests/end_to_end/sync/type_pairs.py has seen arrive count as whole. Pure; any
 // thread.
+//
+// A partner's column can have another type than the writer's. If it holds fewer values, all
+// goes well until the first such value arrives, perhaps months later, and its row waits. So
+// `join` compares the types beforehand.
 #pragma once
 
 #include "tools/sync/model/binding.hpp"

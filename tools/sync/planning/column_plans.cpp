@@ -39,6 +39,9 @@ bool can_hold(column_kind column, contracts::field_kind field) {
   }
 }
 
+/// Finds the field of each shared column, by the names or by a mapping, and stops at the first
+/// problem. If the catalog, the file and the contract have only grown apart, as by a new
+/// column, the table goes on, and plan::schema_changes asks a person to decide.
 class column_binder {
 public:
   column_binder(plan_builder& builder, table_binding& binding, bool is_in_catalog)
@@ -94,7 +97,8 @@ private:
 
   // --- Changes of schemas
 
-  /// The other columns go on without it.
+  /// Whether a column that was shared has gone from the table. The other columns go on without
+  /// it, unless it was part of the key.
   bool was_dropped(const std::string& column, const std::string& field) const {
     return binding_.table.find(column) == nullptr && recorded_.contains(column)
            && std::ranges::count(declared_.key,
@@ -118,6 +122,8 @@ private:
       notice("the column " + before + " is now called " + now);
   }
 
+  /// Stores the columns as they are now. Later plans compare the catalog with this record, to
+  /// find columns that were renamed, replaced or widened (R3.1).
   void record_catalog() {
     const auto before = builder_.state_of(binding_).catalog();
     auto catalog = catalog_of(binding_.table);
@@ -129,7 +135,8 @@ private:
         notice("the column " + name + " takes values that its field does not");
         catalog[name].type = before.at(name).type; // so it is reported until a person decides
       }
-    // The triggers and the file still have these names, and no other column may take them.
+    // A shared column that has gone keeps its record. The triggers and the file still have its
+    // name, so we must notice if another column takes it.
     for (const auto& [name, was] : before)
       if (is_listed(binding_.settings.columns, name))
         catalog.try_emplace(name, recorded_column{was.identity, was.type});
@@ -197,8 +204,9 @@ private:
     return {};
   }
 
-  /// A mapping can mean another reading, and so can a person's file for a table that only
-  /// sends.
+  /// Refuses columns that cannot hold the values of their fields. Two cases are not checked,
+  /// because a person may mean another reading of the values: a table with a mapping, and one
+  /// that only sends and was not joined.
   first_problem check_types() const {
     if (!binding_.settings.map.empty()
         || !(binding_.receives || is_listed(builder_.file.joined, binding_.contract->name)))
@@ -219,6 +227,9 @@ private:
            + builder_.sql.column_for(declared_, *shared.field).type + ", or do not share it";
   }
 
+  /// If only one of column and field has a time zone, the conversion needs one from a person. A
+  /// guess would shift all times by hours without any error. Only a table that we have created
+  /// gets UTC by default.
   first_problem choose_zone(field_binding& shared) const {
     using contracts::field_kind;
     auto& zone = shared.rule.zone;
@@ -264,7 +275,8 @@ private:
     return {};
   }
 
-  /// R4.7
+  /// R4.7: anonymising must always be possible. A column that cannot be NULL gets a
+  /// placeholder. If it is also unique, each row needs another one, which not all types have.
   first_problem check_erasable(const field_binding& shared) const {
     const auto& field = *shared.field;
     if (field.is_personal && shared.column.name.empty())
@@ -279,7 +291,8 @@ private:
                                               "not be anonymised; let it take NULL"};
   }
 
-  /// R3.2
+  /// R3.2: the applier must compute the column from its field, and we must find a local row by
+  /// its key on the chain. Neither works if the mapping loses information.
   first_problem check_reversible(const field_binding& shared) const {
     const auto& column = shared.column;
     if (column.name.empty() || !(binding_.receives || column.is_key)) return {};
@@ -292,7 +305,8 @@ private:
         + (column.is_key ? "; correct it" : "; correct it, or set direction = \"capture\""));
   }
 
-  /// R6.4
+  /// R6.4: two local rows with the same key on the chain would overwrite each other there. So a
+  /// unique index must cover the key, or a person must declare it in the file (R7.10).
   first_problem check_key() const {
     const auto shared = binding_.shared_fields();
     if (is_keyless(declared_)) {

@@ -44,7 +44,9 @@ statements comment_on(const dialect& sql, const local_table& table,
                                           {"definition", sql.definition(column)}});
 }
 
-/// By name, the lists of their columns.
+/// The indexes of the contract whose fields all have columns: by name, the lists of these
+/// columns. The name is a digest of the table and the columns with their types, so an index
+/// that changes gets a new one.
 std::map<std::string, std::string> indexes_of(const dialect& sql,
                                               const table_binding& binding) {
   std::map<std::string, std::string> all;
@@ -70,7 +72,8 @@ result<statements> create_service_tables(const dialect& sql,
   for (const auto& name : service_tables) {
     const auto& table = present.at(name);
     auto definition = sql.script("create_" + name);
-    // An interrupted set-up in MySQL leaves some of ours behind.
+    // A table with this name can be ours, because an interrupted set-up in MySQL leaves some
+    // behind. If it has a column that our definition lacks, it is the application's.
     for (const auto& column : table.columns)
       if (definition.front().find(column.name + " ") == std::string::npos)
         return make_error(
@@ -124,7 +127,8 @@ bool needs_value(const local_column& column) {
          && !column.is_generated;
 }
 
-/// `wider`: without a type if that stays. SQLite cannot change a column.
+/// The statements with which a person can widen a column, or let it take NULL. `wider`: without
+/// a type if that stays. SQLite cannot change a column.
 static statements change_column(const dialect& sql, const local_table& table,
                                 const local_column& column, const local_column& wider,
                                 bool needs_null) {
@@ -165,7 +169,8 @@ static statements change_column(const dialect& sql, const local_table& table,
   return all;
 }
 
-/// It holds the values of the field, and the decimals and the zone of those that the table has.
+/// A type that holds the values of the field. It also keeps the decimals and the time zone of
+/// the values that the column has already.
 static local_column wider_column(const dialect& sql, const table_binding& binding,
                                  const field_binding& shared) {
   const auto& [field, rule, column, former] = shared;

@@ -87,7 +87,8 @@ std::string load_order(const dialect& sql, const table_binding& binding) {
   return parts.empty() ? "" : "order by " + join(parts, std::identity());
 }
 
-/// A table has fewer ancestors than its children, and as many as the tables of its cycle.
+/// It sorts by the number of ancestors, including the table itself. A table has fewer than its
+/// children, and as many as the other tables of its cycle. So cycles need no special case.
 std::vector<const table_binding*> parents_first(std::vector<const table_binding*> tables) {
   std::map<const table_binding*, std::vector<const table_binding*>> parents;
   for (const auto* child : tables)

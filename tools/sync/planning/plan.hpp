@@ -24,7 +24,8 @@ struct set_up_step {
   statements grants{}; ///< an administrator runs these first
   statements probes{}; ///< R8.8: they have no effect, and are forbidden if `sql` is
 
-  /// With the log, it runs in the file of the state.
+  /// If our tables are in a file of the state, as they can be with the log, such a step runs
+  /// there and not in the application's database.
   bool is_for_our_tables() const { return action <= kind::our_tables; }
 };
 
@@ -81,7 +82,7 @@ struct plan {
   /// R2.9: the application's tables that have a problem, as they were last shared. Their rows
   /// cannot be read or written, so the transactions that touch them wait.
   std::vector<table_binding> blocked;
-  bool can_send = true;  ///< something, at least
+  bool can_send = true;  ///< false if all senders are blocked, or the log is unusable
   bool is_atomic = true; ///< see settings
   log_plan log;
   std::vector<std::string> inventory; ///< what each table shares
@@ -111,18 +112,19 @@ struct plan {
   std::vector<application_trigger> enabled_triggers; ///< see dialect::enable_triggers
   std::vector<foreign_key> foreign_keys;
 
-  /// Changes whenever the tables that receive must be loaded again.
   bool keeps_lost_rows = false; ///< see sync_state
+  /// Changes whenever the tables that receive must be loaded again.
   std::string load_version;
-  /// Changes whenever anything in `tables` or `problems` does.
+  /// Changes whenever anything in `tables` or `problems` does. A running process compares it
+  /// with that of a new plan, to learn that it must change over.
   std::string version;
 
   const table_binding* of_local(std::string_view local) const;
   const table_binding* receiver_of(std::string_view chain) const;
-  /// Also one that is blocked.
+  /// Like `receiver_of`, but it also finds a table that is blocked.
   const table_binding* follower_of(std::string_view chain) const;
   const table_binding* blocked_table(std::string_view local) const;
-  /// The first one.
+  /// Several local tables can send to one table of the chain. This is the first of them.
   const table_binding* sender_of(std::string_view chain) const;
   bool reads_log() const { return !log.slot.empty(); }
   /// Whether something is in the way of the whole database.
@@ -141,7 +143,8 @@ bool refers_to(const table_binding& child, const table_binding& parent);
 /// to itself keeps its order, in which parents usually come first.
 std::string load_order(const dialect& sql, const table_binding& binding);
 
-/// Tables that refer to each other come one after the other.
+/// Sorts each table behind those that it refers to. Tables that refer to each other have the
+/// same rank.
 std::vector<const table_binding*> parents_first(std::vector<const table_binding*> tables);
 
 /// All steps of the plan, for the client program of the database. Errors: bad_config.

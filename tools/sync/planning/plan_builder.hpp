@@ -1,5 +1,10 @@
 // A plan while it is being made, and the parts of the planner that work on it. Private to this
 // folder. Pure; one thread.
+//
+// Later decisions depend on earlier steps, which have not run yet. For example, a backfill is
+// planned for a column that an earlier step records as shared. So the builder keeps `state` as
+// it will be by then. `change_table` changes it and returns the matching SQL, which the caller
+// must put into a step.
 #pragma once
 
 #include "tools/sync/planning/planner.hpp"

@@ -71,7 +71,9 @@ void select_tables(plan_builder& builder) {
   }
 }
 
-/// R8.7. The table has keys of other ranges by now, so a sequence cannot simply go back.
+/// R8.7: if the table has generated only every n-th key, it has the keys of other writers by
+/// now. Its sequence cannot simply return to the increment 1, so the step leaves it, and tells
+/// a person what to run.
 set_up_step remove_triggers(const settings& file, const dialect& sql,
                             const catalog_snapshot& catalog, const std::string& name) {
   const auto& table = catalog.application_tables.at(name);
@@ -88,6 +90,8 @@ set_up_step remove_triggers(const settings& file, const dialect& sql,
   return step;
 }
 
+/// For the tables that the state knows, and that the file no longer has in the same role. Their
+/// rows stay.
 void plan_former_tables(plan_builder& builder) {
   for (const auto role : {table_role::application, table_role::mirror})
     for (const auto& name : builder.state.tables_with(role)) {
@@ -183,6 +187,8 @@ void link_tables(plan& planned) {
 
 // --- The capture
 
+/// The name of a trigger has a digest of its definition. So the triggers are up to date exactly
+/// if the table has the expected names.
 void plan_triggers(plan_builder& builder, const capture& source) {
   const auto& sql = builder.sql;
   const auto& binding = *builder.out.of_local(source.table.name);
@@ -200,6 +206,8 @@ void plan_triggers(plan_builder& builder, const capture& source) {
     const auto revokes = sql.limit_readers();
     step.sql.insert(step.sql.begin(), revokes.begin(), revokes.end());
   }
+  // R7.6: the old triggers have captured cascades, perhaps along a foreign key that no longer
+  // deletes. So the pending deletes of other tables pause.
   if (std::ranges::any_of(present,
                           [](const auto& name) { return name.ends_with("_before_delete"); })
       && !sql.traits.captures_cascades)
@@ -212,8 +220,10 @@ void plan_end_of_sending(plan_builder& builder, const std::string& table) {
   append(step.sql, builder.change_table(table, table_events::sending_ended{}));
 }
 
-/// R7.6: the SQL names of the tables whose triggers capture cascades in a blocked table. New
-/// ones would leave that out.
+/// R7.6: where cascades fire no trigger, the triggers of a parent capture them. A blocked table
+/// is not in the plan, so new triggers of its ancestors would miss the cascades in it. These
+/// tables keep their present triggers. Returns their SQL names, with those of the blocked
+/// tables.
 std::set<std::string> ancestors_of_blocked_tables(const plan& planned) {
   std::set<std::string> found;
   for (const auto& binding : planned.blocked)
@@ -239,7 +249,8 @@ void plan_all_triggers(plan_builder& builder) {
     source.others = sources;
     source.foreign_keys = builder.out.foreign_keys;
   }
-  // R6.1: the triggers of a parent capture changes of its children.
+  // R6.1: the triggers of a parent capture changes of its children. If they are replaced or
+  // dropped, a child can have missed changes, so they become part of its fingerprint.
   std::map<std::string, std::string> triggers_of_parents;
   const auto kept = builder.sql.traits.captures_cascades
                         ? std::set<std::string>()
@@ -277,7 +288,9 @@ statements queue_rows(const dialect& sql, const std::vector<const table_binding*
   return all;
 }
 
-/// All new tables start from one snapshot, which includes the changes captured before it.
+/// Puts the present rows of all new tables into the outbox, parents first. They come from one
+/// snapshot, so that their references agree. That snapshot includes the changes that the
+/// triggers have captured before it, so these are not sent separately.
 void plan_initial_load(plan_builder& builder) {
   const auto& sql = builder.sql;
   std::vector<const table_binding*> tables;
@@ -297,8 +310,9 @@ void plan_initial_load(plan_builder& builder) {
       {step_kind::read_rows, "begin the initial load of " + names, all});
 }
 
-/// R3.3. It needs no locks, because the changes around it have no condition on the field.
-/// `recorded`: the column whose state has the backfill; it may have been renamed since.
+/// R3.3: puts the present values of a column that has become shared into the outbox. It needs
+/// no locks, because the changes around it have no condition on the field. `recorded`: the
+/// column whose state has the backfill; it may have been renamed since.
 void plan_backfill(plan_builder& builder, const table_binding& binding,
                    const std::string& recorded, const local_column& column) {
   const auto& sql = builder.sql;
@@ -306,8 +320,8 @@ void plan_backfill(plan_builder& builder, const table_binding& binding,
   auto source = binding.capture();
   std::erase_if(source.columns,
                 [&](const auto& other) { return !other.is_key && other.name != column.name; });
-  // At a partner, the default says nothing about a row, and would get ahead of the adopter's
-  // value.
+  // A partner's migration fills the new column with its default. A backfill replaces no value
+  // of the chain, so if that default came first, it would keep out the adopter's real value.
   const auto preset = constant_default(column);
   const bool skips_default = preset && is_listed(builder.file.joined, binding.contract->name)
                              && column.kind != column_kind::other
@@ -341,7 +355,9 @@ void plan_backfills(plan_builder& builder) {
 
 // --- Rights and versions
 
-/// To check the constraints of a table, we read the tables that it is tied to (R2.4).
+/// To check the constraints of a table, we read the tables that it is tied to (R2.4). Before
+/// the set-up, these rights are required. Afterwards, a new foreign key must not stop the whole
+/// database, so they go into `later_grants`.
 void plan_grants(plan_builder& builder) {
   auto& planned = builder.out;
   const auto& rights = builder.input.catalog.rights;
@@ -373,7 +389,8 @@ void plan_grants(plan_builder& builder) {
     planned.notes.push_back(rights.limitation);
 }
 
-/// The exceptions to whole transactions must be named.
+/// Notes if partners can see parts of our transactions, because each exception to that promise
+/// must be named.
 void plan_transactions(plan_builder& builder) {
   auto& planned = builder.out;
   planned.is_atomic = builder.file.is_atomic;
@@ -425,8 +442,14 @@ void check_acknowledging(plan& planned) {
         {problem::kind::missing_right, "deliveries are not acknowledged, because " + cause});
 }
 
+/// Sets three kinds of digests. Whatever is missing from one can change unnoticed.
+/// - A table's `load_version` covers what decides its rows and values: the account, its rights,
+///   the fields and their columns.
+/// - The plan's `load_version` covers those of all tables that receive.
+/// - The plan's `version` also covers what a running process relies on, but needs no load.
 void set_versions(plan& planned, const client::session& session) {
-  // So a load that runs while a person gives up the lost rows does not count.
+  // A load keeps the mirrors while they have lost rows (R4.5). If a person gives these up
+  // during such a load, its version must not count as loaded afterwards.
   const auto account = account_identity(session) + (planned.keeps_lost_rows ? " lost" : "");
   auto loaded = account + joined(planned.emptied);
   auto all = planned.why_incomplete({}) + (planned.acts_as_replica ? "replica" : "")
@@ -515,7 +538,7 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
     plan_initial_load(builder);
     plan_backfills(builder);
   }
-  // After the capture, which must see the first write.
+  // A table becomes writable only after its capture is set up, which must see the first write.
   append(planned.set_up, plan_write_guards(sql, input.catalog, builder.tables));
   plan_grants(builder);
   plan_transactions(builder);
@@ -586,7 +609,7 @@ std::vector<set_up_step> plan_removal(const settings& file, const dialect& sql,
       steps.push_back(
           {step_kind::record, "leave " + name + ", which may belong to the application", {}});
   }
-  // At once, because the command cannot be repeated with only some of them.
+  // Our tables go together, because the command cannot be repeated with only some of them.
   auto all = sql.script("clean_up_database");
   append(all, sql.script("drop_service_tables"));
   steps.push_back(

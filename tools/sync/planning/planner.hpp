@@ -1,5 +1,13 @@
 // Compares the file, the contracts, the catalog and the stored state, and says what is to be
 // done. `survey` reads its input. Pure; any thread.
+//
+// There is no script of migrations for the set-up. The file, the contracts and the schema
+// change independently, and a crash can end a set-up halfway. So each plan starts from what is
+// there now, and has only the missing steps.
+//
+// The order of the steps matters. Triggers are created before the initial load reads the rows,
+// because a change in between would be in neither. A problem of one table blocks only that
+// table (R2.9).
 #pragma once
 
 #include "tools/sync/planning/plan.hpp"

@@ -28,7 +28,8 @@ bool would_refuse_writes(const log_catalog::table& table) {
          || std::ranges::any_of(table.identities, &std::vector<std::string>::empty);
 }
 
-/// L9
+/// L9: the log has no old values, so it cannot find a conflict. Each row must have one writer,
+/// or a person must agree that we overwrite the changes of others.
 first_problem check_writers(const table_binding& binding) {
   using enum problem::kind;
   if (!binding.own_values.empty()) {
@@ -49,7 +50,9 @@ first_problem check_writers(const table_binding& binding) {
   return {};
 }
 
-/// L9
+/// L9: what the applier writes is in the log too, and must not be sent back. So it marks its
+/// transactions with a logical message. That is a secret, so that no other user of the database
+/// can hide changes with it.
 void plan_applier_mark(plan_builder& builder) {
   auto& planned = builder.out;
   if (!builder.input.catalog.log.has_messages)
@@ -63,8 +66,11 @@ void plan_applier_mark(plan_builder& builder) {
          store_state(builder.sql, {{state_key::applier_mark, builder.input.new_secret}})});
 }
 
-/// `is_for_inserts`: PostgreSQL would refuse the updates of a published table without a replica
-/// identity.
+/// Makes a publication have the tables of the plan. There are two publications, because
+/// PostgreSQL would refuse the updates of a published table without a replica identity. So the
+/// one `is_for_inserts` has the tables without a key, and publishes nothing else.
+///
+/// The log lacks the changes of a table from before it was added, so that table needs a repair.
 void plan_publication(plan_builder& builder, const std::string& name, bool is_for_inserts) {
   const auto& sql = builder.sql;
   const auto& log = builder.input.catalog.log;
@@ -179,7 +185,9 @@ first_problem check_for_log(plan_builder& builder, const table_binding& binding)
                      + "); give it that primary key, or use REPLICA IDENTITY USING INDEX"};
 }
 
-/// The producer sends the first rows, and only a new snapshot has old values of a new column.
+/// We cannot read the database behind Kafka. The producer sends the first rows, so a table
+/// needs no load of ours. Only a new snapshot has the old values of a new column, so that table
+/// becomes unverified instead of being backfilled.
 void plan_topics(plan_builder& builder) {
   builder.out.log.is_kafka = true;
   builder.out.log.slot = slot_name(builder.state.instance);
@@ -245,7 +253,8 @@ void plan_log(plan_builder& builder) {
       planned.log.tables[log.tables.at(binding.table.sql_name).oid] = binding.settings.local;
   plan_publication(builder, planned.log.slot, false);
   plan_publication(builder, planned.log.slot + "_inserts", true);
-  // A publication that is added later has not existed at the slot's earlier positions.
+  // A publication that is added later has not existed at the slot's earlier positions. So the
+  // position on the chain has this version, and another one means a gap (L2).
   planned.log.version =
       derived_name(join(planned.log.publications, [&](const auto& name) {
         return log.publications.contains(name) ? log.publications.at(name).version : "";

@@ -7,6 +7,9 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
+/// Checks one table, and stops at its first problem. A table without one goes into
+/// plan::tables. Otherwise the problem goes into plan::problems, and a table of the application
+/// into plan::blocked. Steps and grants that were planned before the problem was found stay.
 class table_planner {
 public:
   table_planner(plan_builder& builder, const table_settings& table)
@@ -32,7 +35,8 @@ public:
     if (!found && binding_.needs_decrypting())
       found = check_scope(contracts::permission::decrypt);
     if (found) return block(std::move(*found));
-    // It misses changes meanwhile, or loses its values.
+    // A table that does not receive misses changes, and a mirror that is altered loses values.
+    // Either must be loaded before it follows the chain again.
     if (!binding_.receives || out_.with_load.size() > earlier_steps)
       builder_.record(name_, table_events::invalidated{});
     if (binding_.receives && state().receiving == receiving_phase::none)
@@ -46,7 +50,8 @@ private:
   using enum problem::kind;
 
   const table_state& state() const { return builder_.state_of(binding_); }
-  /// For a table that only receives: whether it has begun to follow this table of the chain.
+  /// Whether its initial load has been queued. For a table that only receives: whether it has
+  /// begun to follow this table of the chain.
   bool was_loaded() const {
     return binding_.settings.sends()
                ? builder_.is_loaded(binding_)
@@ -84,6 +89,8 @@ private:
     out_.blocked.push_back(std::move(binding_));
   }
 
+  /// The catalog of a blocked table cannot be trusted, but its entries and keys must still be
+  /// decoded. So it gets the columns that the state has recorded.
   void bind_recorded_columns() {
     const auto& declared = *binding_.declared;
     for (const auto& [name, meaning] : recorded_columns(state(), declared)) {
@@ -112,12 +119,13 @@ private:
             account_name() + " may not read " + chain + "; see `tally account explain`"};
   }
 
-  /// R7.10
+  /// R7.10: whether only the file says that the key is unique, and no index enforces it.
   bool has_declared_key() const {
     return !binding_.settings.key.empty() && !is_keyless(*binding_.declared)
            && !binding_.table.is_unique_by(key_columns(binding_));
   }
 
+  /// R6.5: whether two rows can have the same key in the middle of a transaction.
   bool has_deferred_key() const {
     if (has_declared_key()) return true;
     const auto is_in_key = std::bind_front(is_listed, key_columns(binding_));
@@ -179,6 +187,10 @@ private:
     return {};
   }
 
+  /// R2.1: a trigger of the application has done its work at the writer, so firing it again for
+  /// a change of the chain can do that work twice. Each trigger is either *silent*, because our
+  /// session switches it off, or it fires, and then the file must list it. If a grant would
+  /// silence all unlisted ones, we ask for that instead of reporting a problem.
   first_problem check_triggers() {
     const auto& rights = catalog_.rights;
     std::set<std::string> silent, firing, unlisted;
@@ -231,7 +243,8 @@ private:
 
   // --- A mirror
 
-  /// R1.3
+  /// R1.3: a mirror must not keep rows that it can no longer follow, or that the account may no
+  /// longer read.
   void empty_mirror() {
     append(out_.emptied, sql_.for_application(sql_.script(
                              "delete_all_rows", {{"table", binding_.table.sql_name}})));
@@ -419,8 +432,9 @@ private:
     return {};
   }
 
-  /// R3.1. Where changes are captured by name, they can have private values even after the
-  /// migration is taken back. So there the doubt stays.
+  /// R3.1: blocks the table if a private column may have taken the name of a shared one. Where
+  /// changes are captured by name, they can have private values even after the migration is
+  /// taken back. So there the doubt is stored, and stays until a person accepts the columns.
   first_problem check_columns() {
     const auto cause =
         why_columns_are_doubted(binding_.settings, binding_.table, *binding_.declared, state());
@@ -472,7 +486,9 @@ private:
     return {};
   }
 
-  /// R7.4
+  /// R7.4: if several databases insert, their sequences would generate the same keys. The
+  /// contract gives each writer a range. That changes the keys which the application gets, so a
+  /// vote alone does not apply it: the file must have the same range.
   first_problem plan_serials() {
     const auto& declared = *binding_.declared;
     const auto& node = builder_.account.party;
@@ -538,7 +554,9 @@ private:
                       table_events::suspected{"it may have had rows before it was shared"});
   }
 
-  /// R3.1, R3.3. A column that feeds several fields is recorded with the first.
+  /// R3.1, R3.3: records the field of each column, and that a field which is new in a loaded
+  /// table needs a backfill. A column that feeds several fields is recorded with the first.
+  /// Until a backfill is queued, its last entry is unknown, and counts as the greatest number.
   void record_columns(bool was_loaded_before) {
     const auto& declared = *binding_.declared;
     const auto recorded = recorded_columns(state(), declared);
