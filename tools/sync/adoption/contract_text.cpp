@@ -16,7 +16,7 @@ using contracts::field_kind;
 
 const std::string table_indent(4, ' '), entry_indent(6, ' '), item_indent(8, ' ');
 
-/// The file defines those that it uses.
+/// Short names for frequent types. A contract defines only those that it uses.
 constexpr std::pair<std::string_view, std::string_view> named_types[] = {
     {"int8", "int64{min=-128, max=127}"},
     {"uint8", "int64{min=0, max=255}"},
@@ -183,8 +183,9 @@ std::string table_text(const table_draft& table, const std::string& head) {
          + erase_entry(table, head) + "\n" + table_indent + "},\n";
 }
 
-/// The lines of a table's block, with the drafted entries replaced. An entry ends where the
-/// next line with its indentation begins a word or a comment.
+/// The lines of a table's block, with `declarations` in place of the first drafted entry, and
+/// without the other drafted ones. An entry ends where the next line with its indentation
+/// begins a word or a comment.
 std::string with_declarations(std::string_view block, std::string declarations) {
   std::string text;
   bool is_drafted = false;

@@ -1,5 +1,9 @@
 // Writes the Lua text of a contract that people can read and edit, and changes it for its next
 // version. Pure; any thread.
+//
+// People add rights, code and comments to a contract, which a new text from the catalog would
+// lose. So the next version is an edit of the present source. We do not parse Lua for that, but
+// find each part by the layout and the indentation that `contract_text` has given it.
 #pragma once
 
 #include "contracts/model/contract.hpp"

@@ -11,7 +11,9 @@ struct generator_state {
   bool is_beyond(std::int64_t key, std::int64_t other) const {
     return is_descending ? key < other : key > other;
   }
-  /// R7.4. A narrow one can be full in ordinary use.
+  /// R7.4: a partner names the key, and a huge one would use up our generator. So its last
+  /// sixteenth is out of reach. One with fewer than 32 bits can be full in ordinary use, and
+  /// has no such reserve.
   bool is_reserved(std::int64_t key) const {
     const bool is_narrow = final_key > INT32_MIN && final_key < INT32_MAX;
     return is_beyond(key, is_narrow ? final_key : final_key - final_key / 16);
@@ -88,7 +90,8 @@ result<void> move_past(local_database& local, const generator& target, std::int6
                                            "right, move it there yourself");
   auto arguments = arguments_of(local.sql(), target);
   arguments.emplace_back("key", std::to_string(key));
-  // A sequence of MariaDB shows only the end of its cache, so it can be behind unnoticed.
+  // A sequence is moved even if it seems to be ahead. MariaDB shows only the end of its cache,
+  // so it can be behind unnoticed.
   if (!target.sequence.empty()) return local.execute("move_sequence", arguments);
   arguments.emplace_back("next_key", static_cast<std::uint64_t>(key) + 1);
   return is_behind ? local.execute("move_counter", arguments) : result<void>();

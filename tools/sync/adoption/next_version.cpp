@@ -33,8 +33,9 @@ result<column_match> match_with_renames(const table_settings& table, const local
   return match;
 }
 
-/// Keys and ciphertexts depend on the name of their field, so there only the column gets
-/// another.
+/// Gives a field the new name of its column. The old name stays as an alias, for partners that
+/// have not migrated yet. Keys and ciphertexts depend on the name of their field, so there only
+/// the column gets another name. So it does if the field cannot have exactly that one.
 void follow_rename(table_draft& table, const std::string field, const std::string& column) {
   auto& type = table.find(field)->type;
   const auto name = new_field_name(table, column);
@@ -66,7 +67,11 @@ struct version_drafter {
   const sync_state state;
   const catalog_view catalog;
 
-  /// Nothing if the table stays as it is.
+  /// The next declaration of a table; nothing if it stays as it is. No field is removed,
+  /// because old rows and partners still have it. That of a dropped column becomes optional.
+  ///
+  /// Without ids of columns, a rename looks like one lost column and one new one. We do not
+  /// guess, because the new one could be private, but return an error that asks.
   result<std::optional<table_draft>> next_of(const table_settings& listed,
                                              const local_table& present,
                                              const contracts::table& declared) const {
@@ -113,7 +118,8 @@ struct version_drafter {
       follow_rename(table, field, column);
       has_changed = true;
     }
-    // It can have become local before it was dropped, as SQLite demands.
+    // A dropped column can also be among the local ones. SQLite refuses to drop a column that a
+    // trigger names, so a person first stops sharing it.
     for (const auto& field : declared.fields)
       if (const auto column = column_name_of(declared, field);
           std::ranges::count(listed.local_columns, column) > 0 && !present.find(column)
@@ -153,6 +159,9 @@ struct file_follower {
   const bool reads_log;
   file_update update{};
 
+  /// Updates the lists of columns of one table in the file. A column that the contract offers
+  /// is shared, unless a person excepts it or it cannot be. A new column without a field stays
+  /// undecided, unless it is excepted or the whole table is new.
   result<void> follow_table(table_settings& table, const contracts::table& declared,
                             bool is_new) {
     TALLYMESH_TRY(const auto present, local.describe(table.local));
@@ -211,7 +220,13 @@ struct file_follower {
     return {};
   }
 
-  /// R3.1. `before`: the table as the file had it.
+  /// R3.1: a person confirms that the present columns are the ones to share, which ends any
+  /// doubt about them. `before`: the table as the file had it.
+  ///
+  /// Suppose that a private column has taken a shared name, the table was blocked, and another
+  /// migration has changed it again. The person sees only the last columns, but the triggers
+  /// may have captured the private values in between. Such a table is `distrusted`, and its
+  /// waiting changes are not sent.
   result<void> accept_columns(const table_settings& before, table_settings& table,
                               const contracts::table& declared) {
     TALLYMESH_TRY(const auto present, local.describe(table.local));

@@ -1,5 +1,10 @@
 // Lets the contract follow the catalog, and the file follow the contract. It changes neither
 // database nor chain. Errors are those of the database. One thread.
+//
+// These are the two halves of a change of the schema. `draft` calls `draft_changes` at the
+// adopter, the nodes vote, and then `accept` calls `follow_contract` at each organisation. Only
+// the second changes what a database shares, so no vote can share a column that its owner keeps
+// local.
 #pragma once
 
 #include "tools/sync/adoption/table_drafts.hpp"

@@ -172,7 +172,8 @@ private:
     return other == present_.unique_keys.end() ? name_list() : *other;
   }
 
-  /// R7.10
+  /// The key of the table, or for one without a key the columns that --key names (R7.10). Empty
+  /// if there is neither.
   result<name_list> chosen_key() const {
     const auto named = choices_.key_of(present_.name), own = local_key();
     if (named.empty() || named == own) return own;
@@ -194,7 +195,9 @@ private:
                              .comment = "the database has no key, and no such column"});
   }
 
-  /// party_in needs the owner at the start. The local key stays unique among all owners.
+  /// If a column says who writes a row, `party_in` needs it at the start of the key. If it was
+  /// no part of the local key, two owners could then store the same local key, which no
+  /// database would take. So that gets a unique index.
   void set_key(const name_list& columns, const std::string& owner_column) {
     table_.key = fields_of(columns);
     table_.has_owner = fields_.contains(owner_column);
@@ -257,6 +260,8 @@ private:
 
   void add_indexes() {
     auto indexes = present_.all_indexes;
+    // A table of the chain has few indexes. Unique ones go first, and longer ones before the
+    // shorter ones that they make unnecessary.
     std::ranges::stable_sort(indexes, std::greater(), [](const local_index& index) {
       return std::pair(index.is_unique, index.columns.size());
     });
