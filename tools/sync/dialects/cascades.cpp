@@ -15,6 +15,8 @@ struct route {
   std::vector<const capture*> updated{};
 };
 
+/// Extends a route by one foreign key. Only ON DELETE CASCADE passes a delete on; all else
+/// updates the child. An update goes on only if it changes a column that the key refers to.
 /// Nothing if the key does not act on what `from` does to its parent.
 std::optional<route> follow_foreign_key(const route& from, const foreign_key& key,
                                         const capture& child) {
@@ -76,6 +78,9 @@ std::string index_hint(const local_table& table, const std::vector<std::string>&
   return " force index (" + identifier(best->name) + ")";
 }
 
+/// A breadth-first search, with `routes` as its queue. A table can be reached in several ways,
+/// or by a cycle. So the depth is limited, and beyond `max_joins` a way is only marked as
+/// incomplete, except for the direct children.
 std::vector<cascade_path> cascade_paths(const capture& root, bool is_delete) {
   std::vector<route> routes{{{&root, "old", {}, {}, is_delete}}};
   if (!is_delete) routes.front().updated = {&root};

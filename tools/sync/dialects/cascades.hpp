@@ -1,5 +1,9 @@
 // The rows that foreign keys change when a row is deleted or updated, for databases in which
 // these actions fire no trigger (R7.6). Pure; any thread.
+//
+// In MariaDB and MySQL, deleting a customer can delete its orders without any trigger of
+// `orders`. The chain would keep these. So a trigger of `customers` must find them before they
+// go. We follow the foreign keys as InnoDB will, and give mysql.cpp one join for each way.
 #pragma once
 
 #include "tools/sync/dialects/dialect.hpp"

@@ -1,6 +1,11 @@
 // What differs between PostgreSQL, MariaDB, MySQL and SQLite: catalogs, types, literals and
 // triggers. The SQL itself is in ../sql. Only the functions that read the catalog take a
 // session; all others are pure. Any thread.
+//
+// Statements are built as text, so each piece must go through the right function: `identifier`
+// for a name, `text` or `parameter` for data, and `quoted` for a constant in a definition. Data
+// can come from a partner. It is marked within the text, and the session binds it as a
+// parameter, so the server never parses it.
 #pragma once
 
 #include "contracts/model/contract.hpp"
@@ -271,7 +276,9 @@ std::string identifier(std::string_view name);
 std::string derived_name(std::string_view content);
 /// Whether it begins like one. The application can have other names that begin with tally_.
 bool is_derived_name(std::string_view name);
-/// Of a table's triggers. It begins with derived_name(table), so they can be found anywhere.
+/// The stem of the names of a table's triggers. It begins with derived_name(table), so they can
+/// be found even after the table was renamed. It ends with a digest of `definition`, so the
+/// name shows whether they are up to date.
 std::string trigger_name(const std::string& table, std::string_view definition);
 /// The start of the names in local_table::write_guards.
 std::string write_guard_name(const std::string& table);

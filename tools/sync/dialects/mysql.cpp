@@ -1,4 +1,9 @@
 // MariaDB 10.5 and MySQL 8.0.17, and later versions.
+//
+// Three things make these harder than the others. Definitions cannot be rolled back, so
+// triggers are replaced under a table lock. Foreign keys fire no triggers, so the parent
+// captures their effects (see cascades.hpp). And a trigger finds columns by name, so it must
+// survive one that has gone. ../sql/mysql/capture.sql has the bodies that this file fills in.
 #include "messages/base/ascii.hpp"
 #include "messages/text/json_fields.hpp"
 #include "tools/sync/dialects/cascades.hpp"
@@ -191,7 +196,9 @@ public:
     return keys;
   }
 
-  /// The catalog lists only tables to which the user has a right.
+  /// The catalog lists only tables to which the user has a right. To learn whether it may see
+  /// the whole database, we read a table that does not exist: the server then says either that
+  /// it is missing, or that it is forbidden.
   result<session_rights> rights(database::session& session) const override {
     const auto is_forbidden = [&](const std::string& table) {
       const auto probe = session.execute(fill("has_rows", {{"table", table}}));
@@ -526,6 +533,8 @@ private:
     TALLYMESH_TRY(
         const auto guards,
         rows_of(session, fill("describe_triggers", {{"table_name", quoted("tally_outbox")}})));
+    // R5.2: the capture relies on the trigger of the outbox. Without it, ours count as missing,
+    // so the plan creates all of them again.
     if (guards.empty()) table.triggers.clear();
     if (!table.all_triggers.empty()) return {};
     TALLYMESH_TRY(table.all_triggers,
@@ -598,6 +607,8 @@ private:
     return names;
   }
 
+  /// The fallback of a trigger whose table has lost a column: one statement for each column, so
+  /// that only that of the missing one fails.
   std::string read_each_column(capture source, const std::string& row) const {
     std::string all;
     for (const auto& column : std::exchange(source.columns, {})) {
@@ -626,6 +637,8 @@ private:
     return all;
   }
 
+  /// MariaDB fires the trigger also for a row that UPDATE IGNORE skips. This returns the part
+  /// that notices it; empty where that cannot happen.
   std::string check_ignored_update(const capture& source) const {
     // Only a unique index or a foreign key makes IGNORE skip a row in this way.
     const bool can_skip =
@@ -641,7 +654,13 @@ private:
     return fill("check_ignored_update", arguments);
   }
 
-  /// R7.6. Empty if no foreign key changes a captured row.
+  /// R7.6: the body of the BEFORE trigger that captures cascades. Empty if no foreign key
+  /// changes a captured row.
+  ///
+  /// It locks the rows that the cascade will change, and writes an entry for each. These count
+  /// as discarded until the AFTER trigger releases them, because IGNORE can still skip the
+  /// parent. If an incomplete way reaches a row, it writes an entry without rows, which the
+  /// sender reports.
   std::string staging_body(const capture& root, bool is_delete, sql_arguments arguments) const {
     const auto paths = cascade_paths(root, is_delete);
     if (paths.empty()) return {};
@@ -700,6 +719,10 @@ private:
     return fill("unreadable_cascade", {{"condition", join(ways, exists, "\n        or ")}});
   }
 
+  /// A query for the old and the new values of the rows that `ways` reach in one table. Several
+  /// ways can reach the same row, which must get only one entry. So it groups them by key, with
+  /// a flag for each way. The row is deleted if any of its ways deletes; otherwise it gets the
+  /// assignments of all.
   std::string cascaded_rows(const capture& root, const std::vector<cascade_path>& ways,
                             bool is_indexed) const {
     const auto& child = *ways.front().reached;

@@ -1,4 +1,9 @@
 // PostgreSQL 13 and later.
+//
+// Our session and our triggers can have more rights than the owner of a table, who could define
+// an operator or a cast that we would then run (R5.1). So the session gets a search path of its
+// own, and tables and operators are named with their schemas. `search_path_` is the one that
+// the user had before.
 #include "tools/sync/dialects/dialect.hpp"
 
 #include <algorithm>
@@ -184,7 +189,9 @@ public:
   }
 
   /// An upsert takes three times as long. A join with the values would depend on statistics,
-  /// which are out of date for a queue.
+  /// which are out of date for a queue. So one UPDATE gets an array for each column, in the
+  /// order of the numbers, and `width_bucket` finds the position of each entry by a binary
+  /// search.
   result<void> update_entries(database::session& session, std::span<const std::string> columns,
                               std::span<const cell_row> rows) const override {
     constexpr std::size_t rows_at_once = 250; // a subscript reads an array from its start

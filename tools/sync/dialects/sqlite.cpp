@@ -1,4 +1,9 @@
 // SQLite 3.37 and later, and 3.24 in the application. Its triggers need json_quote.
+//
+// REPLACE removes the rows that conflict with the new one, and fires no trigger for them. So
+// BEFORE triggers note each row that a unique index could make it remove, and AFTER triggers
+// capture those that have gone. The catalog does not describe the expressions and the predicate
+// of an index, so this file reads them from the text of CREATE INDEX.
 #include "messages/base/ascii.hpp"
 #include "messages/text/json_fields.hpp"
 #include "tools/sync/dialects/dialect.hpp"
@@ -112,8 +117,9 @@ public:
     TALLYMESH_TRY(const auto objects, rows_of(session, fill("describe_objects", arguments)));
     for (const auto& row : objects)
       describe_object(row, found);
-    // Nothing else shows that a trigger was missing for a moment. It changes with any table, so
-    // one without our triggers keeps the fingerprint of its own definition.
+    // A migration can drop our triggers, change rows, and create them again. Only the version
+    // of the schema shows that. But it changes with any table, so one without our triggers
+    // keeps the fingerprint of its own definition.
     TALLYMESH_TRY(const auto version, first_column_of(session, fill("keys_version")));
     if (!found.all_triggers.empty()) found.fingerprint = version.at(0);
     TALLYMESH_TRY(const auto shape,
@@ -237,6 +243,9 @@ public:
     return atomically(all);
   }
 
+  /// SQLite can only switch off all triggers of a connection, except for temporary ones. So
+  /// those that may fire are copied as temporary triggers. Ours are copied too, so that they
+  /// capture what the others change (R2.2).
   result<statements>
   enable_triggers(database::session& session,
                   const std::vector<application_trigger>& triggers) const override {
@@ -368,6 +377,7 @@ private:
       found.application_triggers.push_back(
           {name, row.is_true("names_virtual_table"), {}, {}, definition});
       // The newest trigger fires first, and ours must see a row before others change it again.
+      // So those of ours that are older than this one count as missing, and are created anew.
       found.triggers.clear();
     }
   }
