@@ -1,3 +1,10 @@
+// `adopt`, `join`, `draft` and `accept`. The commands that write the file first change it in
+// memory, and plan as `run` would. `adopt` even plans with a contract that is not on the chain
+// yet. So a person learns of an obstacle before the nodes vote. `adopt` and `join` write
+// nothing while `findings::decisions` has one.
+//
+// Whether the log can be read shows fully only in such a plan. So these two try it first, and
+// call themselves again with their original options and triggers if it cannot.
 #include "tools/sync/commands/adoption.hpp"
 
 #include "messages/encoding/encoding.hpp"
@@ -78,7 +85,8 @@ struct consents {
             "Functions of other users of PostgreSQL may run with our rights");
   }
 
-  /// Plans with them, and notes what is still in the way.
+  /// Plans with them, and notes what is still in the way. A plan shows only the first problem
+  /// of each table, so it repeats until the file needs no more consents.
   result<void> plan_with(settings& file, examined& both, findings& found) const {
     const auto& planned = both.planned;
     for (bool has_changed = true; std::exchange(has_changed, false);) {
@@ -154,6 +162,8 @@ struct first_options : file_options {
             "Go on although the server has no max_slot_wal_keep_size");
   }
 
+  /// Connects to both sides. If the file exists, its settings replace those of the options, and
+  /// the contract is added to it.
   result<examined> open(const std::string& contract) {
     TALLYMESH_CHECK(complete());
     const auto caller = file.mesh;
@@ -815,7 +825,10 @@ result<name_list> check_columns(examined& both, bool with_additions, findings& f
   return std::move(needed.narrow_columns);
 }
 
-/// R2.3: only the capture shows what the application's triggers do to shared tables.
+/// R2.3: a trigger of the application that fires for the applier can change any shared table.
+/// Only our capture shows that, and a table that only receives has none. So if any trigger
+/// fires, these tables get the direction `both`. Then this plans again, and notes what is in
+/// the way.
 result<void> watch_firing_triggers(settings& file, examined& both, const consents& allowed,
                                    findings& found) {
   const auto only_receives = [](const table_settings& table) {
@@ -852,8 +865,9 @@ result<void> check_table(const table_binding& binding, local_database& local, na
   return {};
 }
 
-/// Empty if the contract and its rows allow the log. That never brings this node's own rows
-/// into the database, and would delete them on the chain (L5, L9).
+/// Empty if the contract and its rows allow the log. Each row needs one writer, and the chain
+/// must have none of ours yet. With the log, our own rows are never applied, so the database
+/// would lack them, and the initial load would delete them on the chain (L5, L9).
 result<std::string> why_contract_needs_triggers(std::span<const table_settings> tables,
                                                 chain_view& chain) {
   for (const auto& table : tables) {
@@ -1081,6 +1095,12 @@ bool has_new_problem(examined& both, const settings& present) {
   return !earlier || !std::ranges::all_of(both.planned.problems, is_old);
 }
 
+/// The file and the state cannot change in one transaction, so the order must be safe after a
+/// crash at any point:
+/// 1. Renames are recorded, so that a column has its field under the new name too. Entries that
+///    may have private values lose them.
+/// 2. The file is written.
+/// 3. The columns are recorded as accepted, which lets a blocked table go on.
 outcome accept(settings file, const accept_options& options, const invocation& args) {
   TALLYMESH_CHECK(check_renames(file, options.choices));
   TALLYMESH_TRY(auto both, examined::connect(file));
@@ -1140,7 +1160,8 @@ outcome accept(settings file, const accept_options& options, const invocation& a
     TALLYMESH_CHECK(both.local.execute("forget_unsent_rows",
                                        {{"table_name", both.local.sql().text(table)}}));
   }
-  // The columns count as accepted only once the file keeps the private ones local.
+  // The columns count as accepted only once the file keeps the private ones local. Until then,
+  // the plan only assumes it.
   both.assumed = update.accepted;
   TALLYMESH_CHECK(watch_firing_triggers(file, both, options.allowed, found));
   if (!has_new_problem(both, before)) {

@@ -258,8 +258,9 @@ void add_check(command& parent) {
       .flag("--sql", *as_sql, "Print the statements, for an administrator who runs them");
 }
 
-/// The node notices a crash only after a minute, but the lock ends with the process. A process
-/// also gives it up for a moment when it makes a new plan. With Kafka, each host has its own.
+/// The node notices a crash only after a minute, but the lock ends with the process. So a
+/// process that claims to run must have its lock. We wait a little, because it also gives that
+/// up when it makes a new plan. With Kafka, each host has its own lock, which proves nothing.
 result<void> notice_crash(const settings& file, examined& both, process_view& process) {
   using namespace std::chrono_literals;
   if (file.kafka || !process.claims_to_run()) return {};
@@ -274,8 +275,9 @@ result<void> notice_crash(const settings& file, examined& both, process_view& pr
   return {};
 }
 
-/// What a process finds out when it starts. Until then, a restored database, or one that has
-/// the lost blocks of a recovery, looks as if it were in sync.
+/// A database that was restored, or has the lost blocks of a recovery, looks as if it were in
+/// sync. A process finds that out when it starts. While none runs, `status` must do the same
+/// checks, or it would exit with 0 (R6.7).
 result<void> notice_unexamined_events(const settings& file, examined& both,
                                       const sync_state& state, status& now) {
   auto& [local, chain, planned, assumed] = both;
@@ -440,7 +442,8 @@ result<selection> selection_of(const decision_options& options) {
   return entries;
 }
 
-/// R4.5
+/// R4.5: a person gives up what a target has kept of the blocks that a recovery has lost. For
+/// mirrors, this only changes the state, and `run` loads them again.
 outcome discard_lost(const settings& file, const decision_options& options,
                      const invocation& args) {
   if (options.all || options.deletes || !options.numbers.empty() || !options.rows.empty())
@@ -542,6 +545,10 @@ outcome send_corrected(const settings& file, const decision_options& options,
   return exit_code::ok;
 }
 
+/// `retry` and `discard`. They only mark rows of tally_held, the outbox or the inbox, and `run`
+/// does the rest. Without --yes, the command first counts what would be lost, and asks (R4.4).
+/// More can arrive while the question is open, so the marking checks the confirmed numbers
+/// again.
 outcome carry_out(const settings& file, const decision_options& options, decision choice,
                   const invocation& args) {
   if (options.lost) return discard_lost(file, options, args);
@@ -669,7 +676,8 @@ outcome undo(const settings& file, const undo_options& options, const invocation
     return exit_code::ok;
   }
   TALLYMESH_TRY(auto both, examined::open(file));
-  // A failed precondition can be a trigger that has no consent.
+  // Restoring writes to the tables, so it could fire a trigger that has no consent. That would
+  // be among the problems of the plan.
   if (const auto problem = both.planned.why_incomplete(file.path); !problem.empty())
     return make_error(errc::bad_config, problem);
   TALLYMESH_TRY(auto copies,
@@ -747,6 +755,8 @@ outcome accept_unverified(const settings& file, const invocation& args) {
   return exit_code::ok;
 }
 
+/// First compares all tables, and plans their repairs. So a person is asked once, about all
+/// deletes, and no repair has begun if the answer is no.
 outcome verify(const settings& file, const verify_options& options, const invocation& args) {
   const auto mode = options.accepts          ? verify_mode::accept
                     : options.source.empty() ? verify_mode::compare
@@ -854,7 +864,7 @@ void add_verify(command& parent) {
   added.flag("--yes", options->is_confirmed, "Do not ask before rows are deleted");
 }
 
-/// A copy of a database need not have one.
+/// The file of the state is not part of the database, so a copy that is promoted may lack it.
 result<void> create_state_file(const settings& file, examined& both) {
   TALLYMESH_CHECK(both.local.keep_state_apart(file, true));
   TALLYMESH_TRY(const auto planned, survey_and_plan(file, both.local, both.chain));
@@ -883,7 +893,8 @@ outcome promote(const settings& file, bool is_confirmed, const invocation& args)
     TALLYMESH_CHECK(both.local.suspect(table, "the database was promoted"));
   }
   if (file.reads_log()) {
-    // R4.9: it can be older than erasures that its original has confirmed.
+    // R4.9: the copy can be older than erasures that its original has confirmed, so it carries
+    // out all orders again.
     TALLYMESH_CHECK(both.local.set_state({{state_key::erased_through, "0"}}));
     TALLYMESH_TRY(const auto position,
                   position_on_chain(both.chain, slot_name(state.instance)));
@@ -957,7 +968,8 @@ outcome remove(const settings& file, const remove_options& options, const invoca
   TALLYMESH_TRY(const auto lock, process_lock::take(file, local));
   TALLYMESH_CHECK(confirm_removal(file, local.ours(), options, args));
   if (file.reads_log() && !options.is_forced) TALLYMESH_CHECK(check_log_is_sent(file));
-  // The report of a copy's original must stay.
+  // A copy of a database has the instance of its original. Removing the set-up from the copy
+  // must not tell the mesh that the original has gone.
   auto node = connect_gateway(file);
   const auto check = node ? origin_check::open(file, local, *node) : node.error();
   const bool has_report = check && check->verify_origin();

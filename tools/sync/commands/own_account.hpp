@@ -1,5 +1,10 @@
 // The account of a synchronisation. When an administrator writes its file, it gets an account
 // of its own, with only the scopes that its tables need. One thread.
+//
+// The token is kept in a file beside the settings, so it should not be the administrator's.
+// It takes two steps, because the scopes follow from the plan, and the plan from the account.
+// `prepare` lets the command plan as the future account with wide scopes. `establish` changes
+// the chain only afterwards, when the command is about to write its file.
 #pragma once
 
 #include "tools/sync/chain.hpp"

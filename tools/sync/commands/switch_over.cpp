@@ -156,8 +156,8 @@ result<std::string> what_is_missing(const settings& file, examined& both, milest
   return std::string();
 }
 
-/// If no process runs, it does that work itself. It gives up after max_lag_seconds without
-/// progress.
+/// Waits until the milestone is reached. If no process runs, it does that work itself. It gives
+/// up after max_lag_seconds without progress.
 result<examined> reach(const settings& file, milestone goal) {
   // The process changes the catalog while we read it, so one error proves nothing.
   constexpr int max_failures = 3;
@@ -182,7 +182,8 @@ result<examined> reach(const settings& file, milestone goal) {
   }
 }
 
-/// Changes can have bypassed the capture, and a table that only receives has none.
+/// An empty queue does not prove that the tables equal the chain. Changes can have bypassed the
+/// capture, and a table that only receives has none. So they are compared.
 result<void> check_equal(const settings& file, examined& both, const contract_set& contracts) {
   auto& [local, chain, planned, assumed] = both;
   name_list differing;
@@ -287,7 +288,8 @@ result<std::map<std::string, std::string>> next_versions(const settings& file, e
   return sources;
 }
 
-/// With the last table that sends, it stops reading the log, which the slot would keep.
+/// The file after the hand-over. If no table sends any more, it stops reading the log, which
+/// the server would otherwise keep for the slot.
 result<settings> as_receiver(settings file, const contract_set& contracts) {
   for (auto& table : file.tables)
     if (concerns(contracts, table)) {
@@ -305,8 +307,8 @@ result<settings> as_receiver(settings file, const contract_set& contracts) {
                                           "contracts; move those to a file of their own");
 }
 
-/// What is left of the time when `file` read the log. The file of the state goes last, because
-/// it has the name of the slot.
+/// Removes what is left of the time when `file` read the log: the slot, the publications and
+/// the file of the state. That file goes last, because it has the name of the slot.
 result<void> remove_log(settings file) {
   std::error_code absent;
   file.capture = capture_method::log;
@@ -342,7 +344,10 @@ result<void> remove_log(settings file) {
   return {};
 }
 
-/// R9.1, R9.2. Returns the paths of the contracts.
+/// R9.1, R9.2: the file changes twice. First the tables become read-only but still send, so
+/// that their last changes reach the chain. Only when they equal it do they begin to receive.
+/// The last keys of the sequences are read after that, when no insert can follow. Returns the
+/// paths of the contracts.
 result<name_list> stop_writing(settings file, const settings& receiver,
                                const contract_set& contracts, const std::string& successor) {
   auto guarded = file;
@@ -374,7 +379,8 @@ outcome hand_over(const settings& file, const switch_options& options, const inv
     return exit_code::ok;
   }
 
-  // Whatever can be known now must not be found while the application cannot write.
+  // The application cannot write from `stop_writing` on, so a failure there is an outage. We
+  // first try all that can be tried now, although some of it must be repeated then.
   TALLYMESH_TRY(const auto successor, find_successor(options.successor, contracts, both.chain));
   TALLYMESH_CHECK(next_versions(file, both, contracts, successor));
   TALLYMESH_CHECK(check_nothing_is_stuck(file, both.local));

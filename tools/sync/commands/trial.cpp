@@ -21,7 +21,9 @@ public:
     return {};
   }
 
-  /// Within a transaction. New tables stay until its end, because later steps need them.
+  /// Runs the steps within a transaction that the caller rolls back. New tables stay until its
+  /// end, because later steps need them. Each other step is rolled back at once, which releases
+  /// its locks on the application's tables.
   result<void> run_steps() {
     TALLYMESH_TRY(const bool may_write, lets_application_write());
     for (const auto& step : may_write ? plan_.set_up : std::vector<set_up_step>()) {

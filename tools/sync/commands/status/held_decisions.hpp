@@ -1,6 +1,9 @@
 // What people see of the rows that are held back from a log, and what they decide about them
 // (L4, L5). The running process carries it out. Errors are those of the database that has our
 // tables. One thread.
+//
+// The process goes on while a person reads a question. So a decision brings along what the
+// person saw, as a number of deletes or as a version, and has no effect if that has changed.
 #pragma once
 
 #include "tools/sync/commands/status/status.hpp"

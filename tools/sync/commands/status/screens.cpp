@@ -242,7 +242,8 @@ void print_stuck_rows(const status& now, inbox_status state, const std::string& 
   print_lines(title, lines);
 }
 
-/// A partner has chosen the key, and a person pastes it.
+/// Quotes a text for the shell. A partner has chosen the key, and a person pastes the command
+/// that we print with it.
 std::string shell_word(const std::string& text) {
   const auto is_plain = [](unsigned char letter) {
     return std::isalnum(letter)
@@ -255,8 +256,8 @@ std::string shell_word(const std::string& text) {
   return word + "'";
 }
 
-/// For the first rejected row that this database can send. Without the node, its key has no
-/// name.
+/// Prints the command that overrules the chain, for the first rejected row that this database
+/// can send. Without the node, the key cannot be shown, and so nothing is printed.
 void print_overruling(const settings& file, const status& now) {
   for (const auto& stuck : now.stuck_rows) {
     const auto sends_it = [&](const table_settings& table) {

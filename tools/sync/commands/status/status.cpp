@@ -36,7 +36,8 @@ std::vector<named_wait> status::waits() const {
        waiting_at_other_host},
   };
   std::erase_if(all, [](const named_wait& wait) { return wait.count == 0; });
-  // With no cause that a person could end, these must go on by themselves.
+  // Changes that wait behind a refused or paused one are covered by that cause. Without such a
+  // cause, they must go on by themselves, so their age counts.
   if (count(entry_status::waiting) > 0 && !holds_local_changes())
     all.push_back({"behind", "changes that wait behind others", count(entry_status::waiting),
                    itself, oldest_waiting_ms});
@@ -161,8 +162,8 @@ static result<void> read_erasures(local_database& local, status& now) {
   return {};
 }
 
-/// Only where something is amiss, because a narrow column may never get a value that it
-/// rejects.
+/// Adds the statements that widen columns, but only for tables with a changed schema or a
+/// rejected row. Elsewhere, a narrow column may never get a value that it rejects.
 static void add_remedies(const dialect& sql, const plan& planned, status& now) {
   remedies found;
   for (const auto& binding : planned.tables) {
@@ -238,7 +239,8 @@ health_evidence observe_process(const settings& file, client::connection& node) 
   return evidence;
 }
 
-/// Blocks alone are no lag, because most can be about other tables.
+/// Being some blocks behind is no lag, because most can be about other tables. So this reads
+/// the feed from `height` on, up to the first event of one of `tables`.
 std::optional<std::uint64_t> receiving_lag_ms(chain_view& chain, const process_view& process,
                                               const std::set<std::string>& tables,
                                               std::uint64_t height) {
