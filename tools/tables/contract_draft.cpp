@@ -66,7 +66,8 @@ bool looks_like_identity_number(std::string_view text) {
          && std::string_view("0123456789Xx").find(text[17]) != std::string_view::npos;
 }
 
-/// What all values of a column have in common.
+/// What all values of a column have in common. Each flag starts as true, and the first value
+/// that contradicts it clears it. So the rows can be streamed.
 struct column_profile {
   column_profile(std::string column, std::string field_name)
       : name(std::move(column)), field(std::move(field_name)),
@@ -120,6 +121,7 @@ struct column_profile {
     const auto found = std::ranges::find(numbers, true, &number_profile::fits);
     return found == numbers.end() ? nullptr : &*found;
   }
+  /// Digits of one length, such as postal codes. As numbers, they would lose leading zeros.
   bool is_code() const {
     return digits && max_length > 1 && shortest == max_length && values > 1;
   }
@@ -180,7 +182,8 @@ std::optional<field_draft> typed_field(const column_profile& profile) {
   }
   if (number == nullptr || (profile.is_code() && !profile.typed_numbers)) return std::nullopt;
   field_draft out{"int64", {}};
-  // Typed numbers have no zeros at their end, and most of those with a fraction are money.
+  // A workbook stores 12.50 as 12.5, so typed numbers can show too few decimals. Most of those
+  // with a fraction are money, so they get at least two.
   const bool has_room = profile.typed_numbers && number->whole_digits + 2 <= max_digits;
   if (number->scale > 0)
     out.type = "decimal{scale="
@@ -276,6 +279,9 @@ result<bool> are_unique(const row_source& source, const column_profile& a,
   return unique;
 }
 
+/// The first column that is always filled, unique and without decimals. Otherwise a pair of the
+/// first filled columns; each pair that is tried reads the source again. Empty if none is
+/// unique.
 result<std::vector<const column_profile*>>
 find_key(const row_source& source, const std::vector<column_profile>& columns) {
   std::vector<const column_profile*> whole;

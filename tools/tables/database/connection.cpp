@@ -33,7 +33,8 @@ std::optional<std::string_view> session::row::operator[](std::string_view name) 
   return values[column - names.begin()];
 }
 
-/// SQL has no NUL. After it come the kind, the length, a colon and the content.
+/// The marker of a value: NUL, the kind, the length, a colon and the content. With the length,
+/// the content needs no escapes, and can have NUL itself.
 static std::string bound(char kind, std::string_view content) {
   return (std::string{'\0', kind} + std::to_string(content.size()) + ":").append(content);
 }
@@ -132,6 +133,10 @@ error statement_failed(std::string_view sql_state, std::string_view message) {
   const auto is_among = [&](std::initializer_list<std::string_view> classes) {
     return std::ranges::any_of(classes, [&](auto each) { return sql_state.starts_with(each); });
   };
+  // The code tells the caller what to do next; see session.hpp. These are refused: data
+  // exceptions (22), constraints (23), changes by triggers (27), a value for a generated column
+  // (428C9), WITH CHECK OPTION (44), limits (54), and errors that triggers raise (45, P0).
+  // Class 40 has deadlocks, and 55P03 is a lock timeout.
   const auto code = is_among({"22", "23", "27", "428C9", "44", "45", "54", "P0"})
                         ? errc::refused
                     : is_among({"40", "55P03"}) ? errc::overloaded
@@ -188,6 +193,8 @@ static cell cell_of_float(Float number) {
       buffer, std::to_chars(buffer, std::end(buffer), number, std::chars_format::fixed).ptr);
   const auto point = text.find('.');
   if (point == text.npos) return decimal_cell(text); // whole numbers are exact
+  // The shortest text is used only if floats of this size are at least twice as fine as its
+  // last digit. Otherwise the float does not determine that digit, so we write its exact value.
   const auto size = std::abs(number);
   const long double spacing = size - std::nextafter(size, Float{0});
   const auto decimals = static_cast<int>(text.size() - point - 1);

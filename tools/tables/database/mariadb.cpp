@@ -93,7 +93,8 @@ public:
   ~mariadb() override { session_.reset(); }
 
   result<std::vector<std::string>> query(const std::string& sql) override {
-    // SET STATEMENT can lift the read-only mode, and OPTIMIZE returns columns.
+    // A read-only session and a result with columns are no proof of a query: SET STATEMENT can
+    // lift the read-only mode, and OPTIMIZE returns columns.
     if (!begins_like_select(sql)) return not_a_select();
     for (const auto* setting : mariadb_session)
       if (mysql_query(session_.get(), setting) != 0)
@@ -322,7 +323,8 @@ private:
         }
         values[i].emplace(buffers[i].data(), size);
       }
-      // Not earlier, because the library then forgets where the values of this row are.
+      // Buffers may have grown. They are bound again only now, because that makes the library
+      // forget where the values of this row are.
       if (!bind_buffers()) return failure(statement);
       if (visit) visit({names, values});
     }
@@ -444,7 +446,8 @@ result<std::unique_ptr<session>> open_mariadb(std::string_view settings,
                " idle_readonly_transaction_timeout = 0, idle_write_transaction_timeout = 0"
              : "max_execution_time = 0")));
   TALLYMESH_CHECK(opened->execute("set session transaction isolation level read committed"));
-  // It would refuse tables with 200 texts. MySQL needs a privilege for this setting.
+  // In strict mode, InnoDB would refuse to create a table with 200 texts. MySQL needs a
+  // privilege for this setting, so an error is ignored.
   std::ignore = opened->execute("set innodb_strict_mode = off");
   return std::unique_ptr<session>(std::move(opened));
 }

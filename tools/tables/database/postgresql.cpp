@@ -314,6 +314,8 @@ public:
     }
   }
 
+  /// The server sends XLogData (w), which has two positions and a time before its content, and
+  /// keepalives (k), which have a position, a time and a flag.
   result<std::optional<message>> receive() override {
     constexpr std::size_t data_header_bytes = 1 + 3 * 8, keepalive_bytes = 1 + 2 * 8 + 1;
     char* buffer = nullptr;
@@ -436,8 +438,10 @@ result<std::unique_ptr<session>> open_postgresql(std::string_view settings,
     is_direct = row.values[0] == announced;
   }));
   if (!is_direct) return pooled_connection();
-  // Statistics of a queue are always out of date, so plans must prefer the order of an index.
-  // It waits for locks less than deadlock_timeout, so an application is rarely the victim.
+  // The outbox is a queue, whose statistics are always out of date. So sorting is discouraged,
+  // and plans follow the order of an index. Our lock_timeout is below the usual
+  // deadlock_timeout, so in a deadlock we give way first, and an application is rarely the
+  // victim.
   TALLYMESH_CHECK(opened->execute(
       no_timeouts + pg_output_settings
       + "set jit = off;"
@@ -453,7 +457,8 @@ open_postgresql_replication(std::string_view settings, const std::string& passwo
   TALLYMESH_TRY(auto link, pg_link(settings, password, true));
   PQsetNoticeProcessor(
       link.get(), [](void*, const char*) {}, nullptr);
-  // A new slot waits for open transactions. The texts of some types depend on the search path.
+  // Creating a slot waits for open transactions, so there is no lock_timeout. The search path
+  // is fixed, because the texts of some types depend on it.
   const auto script = without_timeouts(link.get()) + pg_output_settings
                       + "set lock_timeout = 0; set search_path = pg_catalog, pg_temp";
   if (const pg_result answer(PQexec(link.get(), script.c_str()));

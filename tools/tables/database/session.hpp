@@ -2,6 +2,10 @@
 // reads what is committed, and it follows standard SQL in quotes: "name" and 'text', without
 // backslash escapes. In SQLite it fires no triggers and checks no foreign keys. One thread at a
 // time.
+//
+// A statement is one string, which callers put together from pieces. So that its values need no
+// second list, `bound_text` wraps each in a marker that begins with NUL, which SQL cannot have.
+// `execute` replaces the markers by the placeholders of its database, and binds the values.
 #pragma once
 
 #include "messages/base/result.hpp"

@@ -77,6 +77,8 @@ public:
   product kind() const override { return product::sqlite; }
 
   result<std::uint64_t> execute(const std::string& sql, const row_visitor& visit) override {
+    // If the file is replaced, as by a restore, our handle still has the old one, and we would
+    // go on working in a file that nobody else sees. This is checked outside of transactions.
     int has_moved = 0;
     if (sqlite3_get_autocommit(file_.get()) != 0)
       sqlite3_file_control(file_.get(), "main", SQLITE_FCNTL_HAS_MOVED, &has_moved);

@@ -24,7 +24,8 @@ new_values wanted_in(const reconcile_result& x, const row_difference& row) {
       const auto* held = find(row.chain, name);
       out.emplace_back(name, held == nullptr ? value() : *held);
     }
-  // A present row keeps its own value. A new one would have none, so it is left out.
+  // A value that cannot be decrypted is no correction. A row that the user has keeps its own
+  // value there. A new row would have none, so it is left out.
   const auto unreadable = std::erase_if(
       out, [](const auto& each) { return !unreadable_cause(each.second).empty(); });
   if (unreadable > 0 && row.type == row_difference::kind::only_chain) out.clear();
@@ -50,7 +51,8 @@ result<void> check_same_row(const reconcile_result& x, const contracts::table& t
                "no_corrections"};
 }
 
-/// A single sign, which many exports have for "none", stays a text.
+/// Whether a spreadsheet would run the cell. A single sign, which many exports have for "none",
+/// does not count.
 bool is_formula(const std::string& text) {
   return text.size() > 1 && spreadsheet_cell(text) != csv_cell(printable_lines(text));
 }

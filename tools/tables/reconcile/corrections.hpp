@@ -1,5 +1,9 @@
 // Writes the chain's values in the form of the user's own data: the same columns, notations and
 // encoding. Main thread.
+//
+// People load this file into their own system, so a value that is written wrongly would damage
+// their data. A mapping only says how to read. So each row of a CSV file is read back with the
+// mapping, and if that does not give the chain's values, there is no file at all.
 #pragma once
 
 #include "tools/tables/reconcile/reconciliation.hpp"

@@ -120,8 +120,9 @@ json::object open_arguments(const reconcile_result& compared, const question& as
   return out;
 }
 
-/// The id of the operation follows from the question without its deadline. Ids are public, so
-/// without the secret, hidden keys could be guessed.
+/// Asking the same question again must not open a second discrepancy. So the id of the
+/// operation is a hash of the question without its deadline. Ids are public, so the hash also
+/// covers the secret; otherwise hidden keys could be guessed from it.
 result<client::receipt> perform_once(client::connection& client, client::operation open,
                                      const std::string& secret) {
   auto subject = open.arguments;
@@ -171,7 +172,8 @@ result<std::size_t> attach_values(const gateway& own_node, const std::string& ta
   for (const auto* row : named_rows(asked)) {
     // An old export must not bring erased values back.
     if (erased.has(row->encoded_key)) continue;
-    // The row may exist, and the account could not learn of its erasure.
+    // A row that seems to be only ours may be hidden from the account, which then could not
+    // learn of its erasure. Without its history, we cannot tell.
     if (row->type == row_difference::kind::only_yours
         && (!row->is_explained || row->may_be_hidden))
       continue;

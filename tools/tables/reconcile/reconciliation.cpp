@@ -40,7 +40,15 @@ value_map with_hidden_as_null(value_map row) {
   return row;
 }
 
-/// One run: reads the file, then the table, then the rows of the file that differ once more.
+/// One run. The file can have millions of rows, so at first only their hashes are kept:
+/// 1. It reads the file, while the node hashes its table.
+/// 2. `find_difference` gives the lines and the rows of the chain that have no equal.
+/// 3. It reads these lines once more, and pairs them with those rows by key.
+/// 4. It reads the history of each row that differs.
+///
+/// Hashes know nothing of --tolerance or of hidden values, so step 3 can still find two rows
+/// equal. If these lines have changed since step 1, the run fails instead of comparing the
+/// wrong rows.
 class comparison_job {
 public:
   comparison_job(client::connection& client, const reconcile_request& request)
@@ -294,7 +302,8 @@ private:
     return {};
   }
 
-  /// A mask equals no local value, so each row with a compared one is among those that differ.
+  /// Fails if a compared field is masked, because its rows would all be reported as different.
+  /// A mask equals no local value, so it is enough to search the rows that differ.
   result<void> check_unmasked(const table_difference& found) const {
     if (table_->encrypted.empty()) return {};
     for (const auto& each : found.only_chain)
@@ -374,7 +383,8 @@ private:
     std::cerr << text;
   }
 
-  /// The thread uses `client_`, so that reading does not wait for the node.
+  /// Warns early of a wrong mapping, in a thread of its own, so that reading does not wait for
+  /// the node. That thread uses `client_` until the future is ready.
   std::future<void> check_sample(std::vector<value_map> sample) const {
     if (const auto& unreadable = out_.differences; unreadable.size() > sampled_rows / 2)
       std::cerr << "warning: most of the first rows cannot be read; check the mapping\n  line "
@@ -390,7 +400,8 @@ private:
     std::vector<value_map> sample;
     std::future<void> checking; // its destructor waits
     const auto is_sampled = [&] { return count <= sampled_rows && count % sample_step == 0; };
-    // Adds the usual rows directly.
+    // The fast path: it encodes a usual row from its cells, adds it, and returns false. All
+    // other rows, and those of the sample, go by way of JSON.
     const auto needs_json = [&](std::size_t line) {
       if (count == sampled_rows) checking = check_sample(std::exchange(sample, {}));
       if (++count % 1024 == 0) bar.update(count);
@@ -460,7 +471,9 @@ private:
     return text;
   }
 
-  /// Reads the file once more, for the values of the rows that differ.
+  /// Reads the file once more, for the values of the rows that differ. Each local row takes its
+  /// partner out of `chain`; so do the unreadable ones whose key is known. What is left there
+  /// is only on the chain.
   result<void> compare_fields(const table_difference& found, local_rows& local) {
     const auto& repeated = local.repeated();
     std::vector<comparison::fingerprint> seen;
@@ -573,6 +586,9 @@ private:
     return with_hidden_as_null(std::move(fields));
   }
 
+  /// Goes back through the history of a row from the compared height. The first change is
+  /// `last`. If the state before a change equals the local row, that row is only outdated, and
+  /// this change says since when.
   result<void> explain(row_difference& difference) {
     const auto answer = client_.history(request_.table, key_parts(difference.key),
                                         {{"limit", 100}, {"follow", "false"}});

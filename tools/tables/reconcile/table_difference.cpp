@@ -107,6 +107,9 @@ result<comparison::answer> ask_about_all(const remote_table& table,
   return all;
 }
 
+/// Takes the cheapest way that works. Equal sums end it at once. Otherwise it asks for more
+/// symbols until they can be solved, each time for at least a quarter more. With too many
+/// differences it asks for all fingerprints, and if most of these differ, for all rows.
 result<table_difference> find_difference(local_rows& local, const remote_table& table,
                                          comparison::question question,
                                          comparison::answer first) {

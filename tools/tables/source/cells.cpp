@@ -92,7 +92,7 @@ result<std::string> read_present_cell(const field_rule& rule, std::optional<fiel
     if (auto time = configs::read_value({.as = reading_as::datetime, .zone = rule.zone}, text))
       return time;
   auto read = configs::read_value(rule, text);
-  // 5.0 is 5, but 5.000 may be 5000.
+  // For an integer, 5.0 is 5. But 5.000 may mean 5000, so it keeps its zeros.
   if (read && rule.as == reading_as::number && target == field_kind::int64
       && !read->ends_with(".000"))
     return std::string(without_zero_fraction(*read));

@@ -33,7 +33,8 @@ result<std::string> column_form::write(std::string_view value) const {
   std::string text(value);
   if (rule_.as == reading_as::number) text = number(value);
   if (rule_.as < reading_as::date) return text;
-  // Only an offset tells the two times apart that a clock shows when it is put back.
+  // The column's own form is tried first, then a complete one, and UTC last. When clocks are
+  // put back, a local time occurs twice, and only an offset tells the two apart.
   auto in_utc = usual_time();
   in_utc.back().after = "Z";
   for (const auto& form : {time_, usual_time(), in_utc})

@@ -64,7 +64,8 @@ std::optional<std::string> unmarked_text(std::string_view content) {
   return is_utf8(out) ? std::optional(std::move(out)) : std::nullopt;
 }
 
-/// No column counts as used, so it takes at least those rows for totals that any reader does.
+/// The finder gets no rules, so no column counts as used. It then takes at least those rows for
+/// totals that any reader does, whatever its mapping.
 export_marker::export_marker(const contracts::table& table,
                              const std::vector<std::string>& names, bool is_for_people)
     : table_(table), is_for_people_(is_for_people),
@@ -111,6 +112,9 @@ static std::string with_text_mark(std::string_view content) {
   return out;
 }
 
+/// A reader must get each record back, also one that looks like a total or a footer. So the
+/// export goes through a footer_finder of its own. Where that would not see a record, a cell
+/// gets the mark, which hides its word and tells the reader that the row is a record.
 void export_marker::mark(std::vector<std::optional<std::string>>& cells, bool is_last) {
   text::text_row row;
   for (std::size_t i = 0; i < cells.size(); ++i) {

@@ -245,7 +245,8 @@ std::string footer_finder::sum_text(billionths sum) {
   return (sum < 0 ? "-" : "") + digits;
 }
 
-/// A total in cents can be rounded, and any other can have the residues of a spreadsheet.
+/// How far a stated total may be from the sum. One in whole cents can have been rounded, by
+/// half a cent. Any other can have the residues of a spreadsheet.
 footer_finder::billionths footer_finder::margin_of(billionths stated) {
   return stated % (billion / 100) == 0 ? billion / 200 : 1000;
 }
@@ -331,6 +332,10 @@ std::size_t footer_finder::label_cell(const text::text_row& row) {
   return first;
 }
 
+/// Judges a row by its words and numbers, wherever it is in the file. The cases are, in this
+/// order: a word for a total behind a leading cell; such a word in the first filled cell;
+/// numbers without a key; a note; and a line without numbers below a total. The less certain
+/// the word is, the more the rest of the row must look like a total.
 footer_finder::judgement footer_finder::judge(const text::text_row& row) const {
   const auto at = label_cell(row);
   if (at == row.cells.size()) return {};
@@ -352,7 +357,7 @@ footer_finder::judgement footer_finder::judge(const text::text_row& row) const {
     const bool is_likely = (label.is_chinese && label.is_exact)
                            || (checked.texts == 0 && (label.is_chinese || label.is_exact));
     const bool is_plain_label = label.is_exact || label.names_group;
-    // A single row has the same amount too often.
+    // Below a single record, an equal amount is often chance, so only a likely label counts.
     if (checked.problem.empty()
         && (is_likely || (records_ > 1 && (is_plain_label || checked.texts == 0))))
       return {role::total, "", !label.is_subtotal};
@@ -535,7 +540,8 @@ footer_finder::judgement footer_finder::judge_at(const text::text_row& row,
     return sums_.size() > 1
                ? judgement{role::header, "", true}
                : judgement{role::unclear, with_footer_advice("this repeats the header")};
-  // A file of refused rows has neither the footer nor the rows that a total belongs to.
+  // This file has the refused rows of an earlier run. Its last rows are no footer, and the rows
+  // that a total belongs to are missing. So a row that was unclear then stays so.
   if (why_column_ && *why_column_ < row.cells.size()) {
     if (row.cells[*why_column_].ends_with(keep_footers_advice))
       return {role::unclear, "this was refused because it may be a footer; remove it, or "

@@ -1,6 +1,14 @@
 // Finds the lines of a table that are no records: totals, repeated headers, and notes such as
 // "Reviewed by". A total is left out only if the rows above it add up to it, and a word or the
 // user says that it is one. Its numbers alone refuse it. README.md has the rules. One thread.
+//
+// Both mistakes are costly. A total that is stored as a record doubles the sum of its column. A
+// record that is taken for a total, such as the customer "Total Energies", is lost. So where
+// the evidence is mixed, the row is `unclear`: it is refused, and a person decides.
+//
+// The finder sees each row once, and keeps no rows. For each column it has a running sum, and
+// the values that this had at earlier totals. A stated number agrees if it is the difference
+// between the present sum and one of those. Sums are integers, in billionths.
 #pragma once
 
 #include "configs/mapping/mapping.hpp"

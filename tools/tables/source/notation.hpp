@@ -35,6 +35,9 @@ struct guessed_rule {
   std::string toml() const;
 };
 
+/// Starts with each notation that the field could have, and drops those that fail to read a
+/// cell. Several can be left, as for 01/02/2026. That is a doubt only if they have read
+/// different values, which a hash of all values shows.
 class notation_guess {
 public:
   notation_guess(contracts::field target, const std::string& column);

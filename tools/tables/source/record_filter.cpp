@@ -38,7 +38,9 @@ result<bool> record_filter::read_row(text::text_row& out, const row_input& read)
   return false;
 }
 
-/// Until the end of the file or the next header, but no further than a footer can reach.
+/// Reads ahead, and counts the rows until the end of the file or the next header, but no
+/// further than a footer can reach. Reading makes the cells of `row` invalid, so it first gets
+/// a copy of them.
 result<std::size_t> record_filter::count_rows_below(text::text_row& row,
                                                     const row_input& read) {
   if (!current_) row = current_.emplace(row).row;

@@ -1,6 +1,10 @@
 // Reads the rows of a file one by one as JSON objects: the one reader for the data that people
 // have (source/). An invalid row is returned with its problem; an unreadable file is an error.
 // One thread.
+//
+// A row passes three stages. A `table_reader` splits the source into cells. The `record_filter`
+// leaves out totals and comments. Then `read` applies the rule of each field, from a mapping or
+// by the names of the columns. JSON has objects already, and skips the last two.
 #pragma once
 
 #include "configs/mapping/mapping.hpp"

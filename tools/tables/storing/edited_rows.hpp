@@ -1,5 +1,10 @@
 // For `tally store --unchanged-since`: reduces the rows of an edited export to their edits,
 // each with the old values as its condition. Holds the table in memory. Main thread.
+//
+// Suppose that a person exports a table, edits a price, and stores the file a day later.
+// Storing whole rows would take back all that others have changed since. So each row is
+// compared with the table at the height of the export. Edits that the chain has already are
+// skipped, so the command can be repeated.
 #pragma once
 
 #include "contracts/model/contract.hpp"

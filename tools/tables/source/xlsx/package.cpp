@@ -134,7 +134,8 @@ result<std::unique_ptr<xml_part>> package::read(const std::string& part,
                                                 std::uint64_t max_bytes) const {
   const auto index = find(part);
   if (index < 0) return make_error(errc::malformed, "the workbook lacks its part " + part);
-  // Programs differ in which of two they take.
+  // An archive can have two parts with one name. Programs differ in which they take, so we
+  // could read other values than the person has seen.
   const auto name_at = [&](std::int64_t i) {
     const char* const name = ::zip_get_name(archive_.get(), static_cast<zip_uint64_t>(i), 0);
     return std::string_view(name == nullptr ? "" : name);

@@ -197,7 +197,8 @@ result<void> table_reader::state::name_columns(sheet_row header,
 cell_value table_reader::state::take_cell(sheet_row& row, std::uint32_t column) const {
   auto own = row.cells.extract(column);
   auto value = own ? std::move(own.mapped()) : cell_value();
-  // A merged name applies to each of its rows, but a merged amount does not.
+  // A merged name applies to each of its rows, but a merged amount to all of them together. We
+  // cannot tell which it is, so the cell is unreadable.
   if (const auto* span = rows->covering(column); span && span->value != value)
     value = span->is_formula ? span->value
                              : unreadable("the cell is merged with " + span->range.first.name()

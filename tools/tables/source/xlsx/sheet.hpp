@@ -1,5 +1,9 @@
 // Streams the rows of a sheet, with the values of their cells, and knows which cells are merged
 // with others. One thread.
+//
+// Only the first cell of a merged range has a value, so the others would pass for blank. Each
+// range waits in `ahead_` until its first cell is read, and then moves to `begun_` with that
+// value. A range whose first cell is blank never begins.
 #pragma once
 
 #include "tools/tables/source/xlsx/book.hpp"
