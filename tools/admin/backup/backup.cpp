@@ -21,7 +21,9 @@ std::string locations::name_of(const fs::path& file) const {
                                : "external" / file.relative_path();
 }
 
-/// The owner of a directory could plant links there, and so make root read or write any file.
+/// Refuses to let root work in a directory of another user. That user could plant links there,
+/// and so make root read or write any file. If the directory does not exist yet, its nearest
+/// existing parent counts.
 static result<void> check_owner(fs::path directory) {
   struct stat info {};
   while (::stat(directory.c_str(), &info) != 0 && directory.has_relative_path())
@@ -65,7 +67,7 @@ result<node_files> files_of(const locations& at, const std::string& node,
   return out;
 }
 
-/// By their names in the backup.
+/// The files to copy besides the stores and the audit log, by their names in the backup.
 static std::map<fs::path, fs::path> small_files(const locations& at, const node_files& node) {
   std::map<fs::path, fs::path> named;
   const auto add = [&](const fs::path& file, const fs::path& name) { named[name] = file; };
@@ -85,6 +87,9 @@ static std::map<fs::path, fs::path> small_files(const locations& at, const node_
   return named;
 }
 
+/// False for a node that has never started. If a node has run and we find no ledger, we
+/// probably have the wrong data directory. That is an error, because the backup would look
+/// complete and have no data.
 static result<bool> has_stores(const node_files& node) {
   if (fs::exists(node.data / "ledger")) return true;
   if (!fs::exists(node.vote_key_mark)) return false; // before the first start
@@ -110,7 +115,8 @@ static result<void> copy_files(const locations& at, const node_files& node, cons
                         "cannot read " + file.string() + ": " + std::strerror(errno));
     return add(name, content);
   };
-  // First, so that no webhook is ahead of the ledger.
+  // These come before the ledger, because they include how far each webhook has got. In the
+  // other order, a restored webhook could be ahead of the restored ledger.
   for (const auto& [name, file] : small_files(at, node))
     TALLYMESH_CHECK(add_file(name, file));
   TALLYMESH_TRY(const bool started, has_stores(node));
@@ -122,7 +128,8 @@ static result<void> copy_files(const locations& at, const node_files& node, cons
                 storage::take_snapshot(node.data, add_data,
                                        with_archive ? std::optional(node.config.archive.place)
                                                     : std::nullopt));
-  // Last, so that the audit log has all that the ledger anchors.
+  // The ledger anchors entries of the audit log. The log comes last, so that its copy has every
+  // entry that the copied ledger anchors.
   TALLYMESH_TRY(const auto audit_files, audit::list_files(node.data / "audit"));
   for (const auto& file : audit_files)
     if (const auto path = node.data / "audit" / file.name; fs::exists(path)) // it can expire

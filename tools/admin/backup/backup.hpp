@@ -1,6 +1,17 @@
 // Creates, verifies and restores the backup of one node (README.md). Shows progress on stderr.
 // Errors of std::filesystem are thrown, and `main` reports them.
 // Main thread.
+//
+// The node can keep running during a backup, so the files are copied at different times.
+// `copy_files` and storage/snapshot.hpp choose an order in which they still fit together. The
+// backup gets its name only when it is complete and on disk.
+//
+// A backup has no vote log. Suppose that a node is backed up, votes in view 7, and is then
+// restored. With its old log and key it could vote differently in view 7, and would be a faulty
+// node. So a restored node finds its votes lost, and votes again only with a new key (S16.2).
+//
+// A restore never overwrites a file. It also does not trust the paths in a backup: a forged
+// node.toml could refer to a file of another node, or to any other file of the host.
 #pragma once
 
 #include "configs/node_config.hpp"
@@ -40,6 +51,10 @@ struct node_files {
   fs::path vote_key_mark;      ///< vote.key.used
   std::set<fs::path> optional; ///< what else the node and its operator keep, if it exists
 };
+/// Lists the files of a node. It finds them by parsing node.toml and noting each file that the
+/// parser reads. `read` supplies the content, so that a restore can list files that exist only
+/// in the backup. Errors: forbidden (root must not use the directory of another user), and
+/// those of the configuration.
 result<node_files> files_of(const locations& at, const std::string& node,
                             const configs::file_source& read);
 

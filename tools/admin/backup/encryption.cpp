@@ -96,6 +96,8 @@ result<void> decrypt(std::istream& in, const std::string& name, const signing_ke
       || header.magic != encrypted_magic)
     return failure();
   stream_secrets secrets;
+  // The user must learn whether to find another key or another backup. With a wrong key, both
+  // of these checks fail. If only one fails, the header is damaged.
   const bool opened = start_decryption(header, key, secrets);
   const bool same_key = header.recipient == key.public_part();
   if (!opened && !same_key)

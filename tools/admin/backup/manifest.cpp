@@ -101,6 +101,8 @@ result<manifest> read_manifest(const fs::path& directory, const decryption_key& 
   manifest.created_ms = number_at(*all, "created_ms");
   manifest.height = number_at(*all, "height");
   if (!is_name(manifest.node)) return damaged_file(file, "names no node");
+  // A restore appends these names to its own directory. So each must be the plain path of a
+  // file in the backup: no link, no "..", and not absolute.
   const auto root = fs::canonical(directory);
   for (const auto& entry : list_at(*all, "files")) {
     const auto name = text_at(entry, "name");

@@ -10,7 +10,8 @@ namespace tallymesh::tally::backup {
 
 namespace {
 
-/// Copies the files into `to`, unless that is empty. Dumps become stores of this `chain`.
+/// Reads all listed files and compares their checksums. Also copies them into `to`, unless that
+/// is empty; dumps then become stores of this `chain`.
 result<void> check_files(const fs::path& from, const manifest& listed,
                          const decryption_key& key, const fs::path& to = {},
                          const digest& chain = {}) {
@@ -40,6 +41,10 @@ result<void> check_files(const fs::path& from, const manifest& listed,
   return {};
 }
 
+/// Restores a backup whose checksums are verified. It first decides what to write, and changes
+/// nothing if that fails. Then it builds the stores in `restore.incomplete` inside the data
+/// directory, and opens them as a node would. Only then does it move them into place, so a node
+/// never starts from a store that is half written.
 class restorer {
 public:
   restorer(const locations& at, const manifest& manifest, const decryption_key& key)
@@ -58,7 +63,9 @@ public:
                   storage::check_snapshot(work.path / "data", node_.config.mesh.domain()));
     if (height != manifest_.height)
       return damaged_file(at_.backup, "has a ledger of another height");
-    // First, so that an interrupted restore cannot use old votes either.
+    // A node with neither blocks nor this mark takes itself for new, and uses the vote key of
+    // genesis, with which it may have voted before (S16.2). So the mark is written before any
+    // key is installed, in case the restore is interrupted.
     if (!fs::exists(node_.vote_key_mark)) {
       fs::create_directories(node_.vote_key_mark.parent_path());
       TALLYMESH_CHECK(membership::reject_old_votes(node_.vote_key_mark, "restored"));
@@ -86,7 +93,8 @@ private:
            "or lost, use `tally node recover`.";
   }
 
-  /// As the node will see it: files that exist take precedence.
+  /// Reads the configuration as the node will see it after the restore. Files that exist are
+  /// kept, so they take precedence over those of the backup.
   result<void> read_configuration() {
     TALLYMESH_TRY(node_, files_of(at_, manifest_.node, [&](const fs::path& file) {
                     return fs::exists(file)
@@ -136,6 +144,9 @@ private:
                                    [&](const auto& x) { return x.name == top.string(); });
   }
 
+  /// Decides about each file outside the data directory. One that exists is kept, with a note
+  /// if it differs from the backup. A missing one is restored if `may_write` allows its path;
+  /// otherwise the operator gets a note, and must copy it.
   result<void> choose_files() {
     auto needed_files = node_.needed;
     needed_files.erase(node_.vote_key_mark); // its count is out of date

@@ -139,8 +139,10 @@ struct founding {
     return genesis.chain;
   }
 
-  /// Also covers addresses, which the id of the chain does not. It has 192
-  /// bits, because the sender can search for two files with the same fingerprint.
+  /// What the founders compare by phone. It also covers the addresses, which the id of the
+  /// chain does not. It has 192 bits instead of the usual 128, because the sender of the
+  /// welcome could search for any two files with the same fingerprint, and give each to some of
+  /// the founders. Such a search needs only about 2^(bits / 2) tries.
   std::string fingerprint(const digest& id) const {
     auto text = "tallymesh founding 1\n" + id.hex();
     for (const auto& each : founders)

@@ -64,7 +64,8 @@ const char* votes_text(const statement& statement) {
   return statement.is_intact ? "intact" : "lost";
 }
 
-/// Refuses before any key is destroyed.
+/// The nodes that will write a statement. All are checked before the first one destroys its
+/// key.
 result<std::vector<stopped_node>> open_participants(const recover_options& options) {
   TALLYMESH_TRY(auto nodes, open_stopped_nodes(options, !options.without_data));
   if (options.nodes.empty())
@@ -212,7 +213,9 @@ private:
     return {};
   }
 
-  /// Neither block time nor numbers of deliveries go back, and a faulty node can make up both.
+  /// Refuses statements from the future. The time of the base becomes the block time, and the
+  /// numbers of deliveries are computed from the time of the newest statement. Neither can ever
+  /// go back, and a faulty node can make up both.
   result<void> check_time() const {
     const auto latest_ms = wall_clock_ms() + 60'000;
     for (const auto& each : statements_)
@@ -225,7 +228,7 @@ private:
     return {};
   }
 
-  /// What the others take on the word of one node.
+  /// Adds the warnings about what the other nodes must accept from one node without proof.
   void warn_of_trust(std::vector<std::string>& out) const {
     const auto& terms = plan().terms;
     const auto& source = plan().source_name();
@@ -288,7 +291,8 @@ private:
   bool is_majority_ = false;
 };
 
-/// S30.4: only the operator can give it.
+/// S30.4: nobody signs a plan. Only the operator's consent makes it final at this node, because
+/// otherwise f + 1 voters could take over a healthy mesh.
 result<bool> has_consent(const invocation& args, const recover_options& options,
                          const recovery_plan& plan) {
   if (!options.fingerprint.empty() && options.fingerprint != plan.fingerprint())

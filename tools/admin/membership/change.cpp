@@ -71,7 +71,8 @@ bool node_change::end(std::string_view status, const std::string& message) {
 bool node_change::show_plan(const std::function<plan()>& make,
                             const std::function<std::vector<std::string>()>& encryption) {
   plan plan;
-  // After a start or a new epoch, peers need a moment to report.
+  // After a start or a new epoch, peers count as missing until they have reported. That alone
+  // can refuse the plan, so we try again briefly while a voter is missing.
   poll_until(3s, 200ms, [&] {
     plan = make();
     if (now_.alive() < now_.answer.quorum)
@@ -164,7 +165,8 @@ result<bool> node_change::vote(std::string_view action, const json::object& argu
     return !decides_alone(x) && !is_voter(now_.node(x.node));
   });
   if (voters.empty()) return end("refused", "only the administrator of a voter can vote");
-  // A node that is cut off cannot send operations, so it comes last.
+  // A node that may decide alone comes first, because no other vote is needed then. But a node
+  // that is cut off cannot send operations, so it comes last.
   std::stable_partition(voters.begin(), voters.end(), decides_alone);
   std::stable_partition(voters.begin(), voters.end(),
                         [&](const gateway& x) { return now_.node(x.node).up; });
@@ -179,6 +181,7 @@ result<bool> node_change::vote(std::string_view action, const json::object& argu
     report_["needed"] = number_at(count, "needed");
     say(fmt::format("{} has voted: {} of {} votes.", voter_gateway.node,
                     number_at(count, "votes"), number_at(count, "needed")));
+    // The next steps read the mesh at the first gateway, which can be behind this voter.
     if (flag_at(count, "decided"))
       return wait([&] {
         return now_.answer.height >= static_cast<std::int64_t>(receipt.height)

@@ -61,6 +61,12 @@ std::string certificate_warning(const fs::path& node_directory, const std::strin
                      config->gateway.tls_certificate.string(), new_host);
 }
 
+/// The commands that vote on a node. Each shows its plan, votes unless the mesh has decided
+/// already, and waits until the change is in force.
+///
+/// `add` and `rekey` work in two ways. With --invitation, the node is on another host: its
+/// operator has made the keys, and gets a welcome file. Without it, the node is in this mesh
+/// directory, and the command also prepares, joins and starts it.
 class node_command : public node_change {
 public:
   node_command(const change_options& options, const invocation& args)
@@ -269,7 +275,8 @@ public:
                                 + ", but this host cannot connect to that address. " + advice
                                 + ", then repeat this command");
     };
-    // Behind NAT, a node listens at another address than the one that its peers use.
+    // We change link.listen only if it has the old address. Behind NAT, a node listens at
+    // another address than the one that its peers use, and only its operator knows the new one.
     const auto config = configs::load_node(directory_ / "node.toml");
     if (!is_here() || !config || config->link.listen.to_text() != from)
       return try_address("Check its link.listen and restart it there");
@@ -289,7 +296,8 @@ private:
     return options_.where.url.empty() && exists(directory_ / "node.toml");
   }
 
-  /// Of the node's row in mesh.members. Also true if that cannot be read.
+  /// Whether the node's row in mesh.members has a value in this field. Also true if the row
+  /// cannot be read.
   bool has_field(const std::string& node, const char* field) {
     const auto row = find_fields(client(), "mesh.members", {node});
     const auto* found = row && *row ? member(**row, field) : nullptr;
@@ -377,12 +385,15 @@ private:
     return out;
   }
 
-  /// Has no key yet if this command is to create it.
+  /// The invitation to vote on: that of --invitation, that of an earlier run, or a new one. A
+  /// new one has no key yet; `admit` creates it.
   result<invitation> invitation_for(const std::string& purpose, const std::string& tier) {
     if (!options_.invitation.empty()) return given_invitation(purpose == "rekey");
     if (!options_.fingerprint.empty())
       return make_error(errc::bad_config, "--fingerprint needs --invitation");
-    // An earlier run may have been interrupted after the decision.
+    // An earlier run may have been interrupted after the decision. The mesh has its key then,
+    // so we continue with its invitation. A rekey that is complete does not count, because the
+    // user then wants another key.
     if (auto earlier = read_invitation(invitation_file(mesh_, name_));
         earlier && has_key_of(*earlier) && earlier->purpose == purpose
         && (purpose != "rekey" || is_prepared(directory_) || has_field(name_, "rekeyed")))
@@ -486,6 +497,7 @@ private:
     return {};
   }
 
+  /// What is missing until the node votes or observes, for `wait`. Empty if nothing is.
   std::string awaited_for_work() {
     const auto x = subject();
     if (started_ && !node_process::find(directory_))
@@ -500,7 +512,11 @@ private:
     return started_->is_ready() ? "" : name_ + " to be ready";
   }
 
-  /// S28.4.
+  /// What is missing until the node may be switched off, for `wait`. Empty if nothing is.
+  ///
+  /// S28.4: a retired voter may be the only node that has the finalization of its last block.
+  /// Without it, the others could not begin the next epoch. So it must run until a quorum of
+  /// them has done so.
   std::string awaited_for_leaving() const {
     if (role() == "leaving")
       return "the other voters to offer new keys; keep " + name_ + " running";

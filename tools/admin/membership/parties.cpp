@@ -34,7 +34,8 @@ struct party_options {
   bool save = false;
 };
 
-/// A node that lags would make a change look unnecessary, or not know its new parties.
+/// Reads with `consistency::latest`. A node that lags would make a change look unnecessary, or
+/// not know its new parties.
 result<api::party_list> latest_parties(client::http_target node, const std::string& list = {}) {
   node.consistency = client::consistency::latest;
   return client::connection(std::move(node)).parties(list);
@@ -55,7 +56,8 @@ result<const api::party_summary*> member_named(const api::party_list& all,
   return party;
 }
 
-/// The subject of the votes, computed here because the node could show another list.
+/// The digest on which the voters vote. `approve` gets a digest from the user and the list from
+/// a node. It computes the digest itself, because a faulty node could show another list for it.
 result<std::string> digest_of(const change_list& changes) {
   value_list entries;
   for (const auto& each : changes) {

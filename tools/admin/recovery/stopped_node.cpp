@@ -61,7 +61,11 @@ result<std::unique_ptr<storage::vote_log>> stopped_node::open_vote_log() const {
 
 // --- prepare
 
-/// True if the node had the vote key of its epoch, now or when it first prepared in this epoch.
+/// Destroys the vote keys, and returns whether the node is intact (S30.1): whether it had the
+/// key of its epoch, and therefore all its votes.
+///
+/// A repeated `prepare` finds no key any more, and would call an intact node lost. So the first
+/// call leaves a note for this epoch, and all calls answer from that note.
 result<bool> stopped_node::give_up_vote_keys() const {
   const auto voters = members();
   const auto* own = voters.find(config_.self);
@@ -69,7 +73,8 @@ result<bool> stopped_node::give_up_vote_keys() const {
   TALLYMESH_TRY(const auto key,
                 keys.keep_only(own ? std::optional(own->vote_key) : std::nullopt, epoch()));
   const auto note = "The votes of epoch " + std::to_string(epoch()) + " are complete.\n";
-  // The note first: a node that starts with its key removes it.
+  // The note is written first, so that a crash cannot leave us with neither note nor key. If
+  // both remain and the node starts with its key, it removes the note.
   if (key) TALLYMESH_CHECK(configs::replace_file(keys.intact_file(), note));
   TALLYMESH_CHECK(keys.destroy_all());
   const auto noted = configs::read_bounded(keys.intact_file());
@@ -86,6 +91,8 @@ result<std::string> stopped_node::address_in_tables() const {
   return std::string();
 }
 
+/// Adds the end of the ledger, back to the newest block that has a finalization of its own, or
+/// else to the start of the epoch.
 result<void> stopped_node::add_ledger(statement& out) const {
   const auto start = handovers_.empty() ? 0 : handovers_.back().height();
   for (auto height = head_.height; height > start; --height) {
@@ -98,6 +105,9 @@ result<void> stopped_node::add_ledger(statement& out) const {
   return {};
 }
 
+/// Adds what the vote log has above the ledger: certificates, blocks, and the batches that
+/// these blocks need. Such a block can be final at a node that is lost, so a client may have
+/// its receipts (S30.3).
 result<void> stopped_node::add_votes(statement& out, const storage::vote_log& votes) const {
   TALLYMESH_TRY(const auto records, votes.load());
   for (const auto& record : records) {
@@ -106,7 +116,7 @@ result<void> stopped_node::add_votes(statement& out, const storage::vote_log& vo
     if (storage::view_of(record) < head_.view + (is_certificate ? 0 : 1)) continue;
     std::visit(overload{[](const vote&) {},
                         [&](const certificate& each) {
-                          // Without votes: that of an earlier plan.
+                          // A certificate without votes stands for an earlier plan.
                           if (each.kind != item_kind::nullify && !each.votes.empty())
                             out.certificates.push_back(each);
                         },
@@ -144,6 +154,8 @@ result<statement> stopped_node::prepare(const std::string& address, bool renews_
                                           to_hex(signing_key::generate().seed()) + "\n"));
   TALLYMESH_TRY(const auto key, signing_key::load(prepared_key_file_));
   out.author.vote_key = key.public_part();
+  // The time of a statement is that of its key (S30.1). So a repeated `prepare` does not make
+  // an old statement look new (S30.2).
   struct stat key_file {};
   if (::stat(prepared_key_file_.c_str(), &key_file) != 0)
     return make_error(errc::storage, "cannot read the time of " + prepared_key_file_.string());
@@ -199,6 +211,8 @@ result<void> stopped_node::check(const recovery::computed_plan& computed,
                                  std::span<const handover> history) const {
   const auto& plan = computed.plan;
   if (has_executed(plan)) return {};
+  // S30.7: a ledger never goes back. So the plan must continue every block that this node has
+  // executed; otherwise the operator must choose between these blocks and the plan.
   bool must_rewind = std::ranges::any_of(handovers_, [&](const handover& each) {
     return each.next.epoch > plan.block->content.epoch
            || departs_from(history, *each.proof.blocks[0]);
@@ -247,7 +261,8 @@ result<void> stopped_node::install(const recovery::computed_plan& computed,
   if (key || !plan.terms.next.find(config_.self)) TALLYMESH_CHECK(keys.destroy_all());
   if (key) TALLYMESH_CHECK(keys.add(last_epoch + 1, *key));
 
-  // S30.4: the numbers of lost epochs are used again.
+  // S30.4: the plan ends `last_epoch`, and the numbers of lost later epochs are used again.
+  // Votes and batches of the lost epochs would be taken for those of the new ones.
   votes->enter(last_epoch);
   TALLYMESH_CHECK(votes->forget_later_epochs());
   TALLYMESH_TRY(const auto stored, batches_->headers_after(head_.full_cut));
@@ -256,7 +271,8 @@ result<void> stopped_node::install(const recovery::computed_plan& computed,
     if (each.epoch > last_epoch) lost.push_back(each.tip);
   if (!lost.empty()) TALLYMESH_CHECK(batches_->replace(lost, {}));
 
-  // The others fetch these blocks when the source has executed them.
+  // The source must execute blocks that it may know only from the statements of others, so it
+  // stores them with their batches. The other nodes fetch them from it afterwards.
   if (config_.self == plan.terms.source) {
     TALLYMESH_CHECK(batches_->put(computed.batches));
     std::vector<vote_record> records;

@@ -1,5 +1,19 @@
 // The files of a node that does not run, as `tally node recover` reads and changes them
 // (OPERATIONS.md). While this object lives, the node cannot start. Main thread.
+//
+// A mesh that has lost its quorum cannot vote on new voters, so its operators agree on them
+// (S30 in actors/consensus/MEMBERSHIP.md). At each node, this takes two commands:
+// - The first calls `prepare`. It destroys the vote keys, and writes a statement of what the
+//   node has executed and stored. The operators exchange their statements.
+// - The second computes the plan from the statements, and calls `check` and `install`. It then
+//   adds the plan to genesis.toml, which commits it, and calls `finish`.
+//
+// The keys are destroyed before the statement is written. Otherwise the node could be started
+// again and help to finalize a block that no statement has. The plan could drop that block,
+// although a client has its receipt.
+//
+// Each step can be repeated after a crash. That is why the new vote key stays in the file
+// `prepared` until `finish`: a repeated `install` needs it.
 #pragma once
 
 #include "actors/machines/recovery/plan.hpp"

@@ -1,5 +1,10 @@
 // Connects to the introspectors of the nodes with an operator's key, and asks them questions.
 // Reconnects automatically. Main thread, except where noted.
+//
+// Each question gets a number, which its answers repeat. The links run in an actor system of
+// their own, whose actor queues the answers by number until the main thread takes them. When a
+// link is lost, each open question to that node gets a last answer that says so; nothing is
+// asked again.
 #pragma once
 
 #include "configs/genesis.hpp"

@@ -40,6 +40,9 @@ void shell_members::read_files(const std::filesystem::path& directory) {
   }
 }
 
+/// Nodes can report different lists, because one lags, is faulty, or has accepted another
+/// recovery. We prefer a node with the same plan as our genesis, then the list that most nodes
+/// report, then the highest block. A node to which we are connected keeps its address and key.
 bool shell_members::ask_nodes(mesh_client& client, const std::string& node_name) {
   using introspection::member_report;
   static constexpr std::string_view no_node = "none"; // hosted parties have numbers, too

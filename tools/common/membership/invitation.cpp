@@ -208,7 +208,8 @@ result<void> join(const fs::path& mesh, const json::value& welcome,
                             "for a new file; otherwise it may be forged");
   TALLYMESH_TRY(const auto key, configs::read_bounded(directory / next_key));
 
-  // Each step can be repeated after an interruption.
+  // All checks have passed, and the changes begin. Each can be repeated after an interruption.
+  // `next_key` is removed last, because the node counts as prepared while it exists.
   if (sent.purpose == "rekey")
     TALLYMESH_CHECK(reject_old_votes(config.starts_file(), "rekeyed"));
   fs::remove(config.vote_key_file);

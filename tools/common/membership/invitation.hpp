@@ -1,6 +1,17 @@
 // The two files that travel when a node joins or gets a new key: its invitation goes to the
 // voters, and their welcome comes back. Neither has secrets, and both can be hostile. Main
 // thread.
+//
+// A node joins in three steps, and no private key travels:
+// 1. `prepare` creates the link key there, and signs the invitation with it. Anyone can sign an
+//    invitation, so the voters compare its fingerprint with the operator by phone.
+// 2. The voters decide, and one of them writes the welcome: the node's number, and the
+//    handovers since genesis, from which it learns today's voters.
+// 3. `join` verifies the handovers. Former voters could sign other ones with their old keys, so
+//    a second organisation confirms the newest voter set (S29).
+//
+// Until `join`, the new link key is in a file of its own (`next_key`). So a node that gets a
+// new key keeps working with its old one while the voters decide.
 #pragma once
 
 #include "tools/common/membership/directory.hpp"

@@ -82,7 +82,9 @@ std::string overview::upgrade_text() const {
 result<overview> read_overview(client::connection& client) {
   TALLYMESH_TRY(const auto status, client.status());
   result<api::member_list> answer;
-  poll_until(5s, 100ms, [&] { // the node repeats an answer for half a second
+  // The node repeats an answer for half a second, so this one can be from before our own
+  // change. We wait for one that is as new as the status.
+  poll_until(5s, 100ms, [&] {
     answer = client.nodes();
     return answer && std::cmp_greater_equal(answer->height, status.height);
   });
@@ -112,6 +114,8 @@ result<std::vector<gateway>> answering_gateways(const gateway_options& where,
   }
   auto clients = clients_of(all);
   const auto statuses = ask_all(clients, &client::connection::status);
+  // Callers read the mesh at the first gateway. So voters come first; among them those that are
+  // not the subject of the change, then running ones, then by descending height.
   std::multimap<std::tuple<bool, bool, bool, std::uint64_t>, gateway> ranked;
   for (std::size_t i = 0; i < all.size(); ++i) {
     if (!statuses[i]) continue;
