@@ -102,6 +102,9 @@ connection::connection(const std::vector<http_target>& gateways, connection_opti
     gateways_.emplace_back(each);
 }
 
+/// With `retry::anywhere`, a round tries each gateway once, and the connection stays at the one
+/// that answers. The other policies use only the first gateway. The time limit is checked
+/// between rounds, so each gateway gets its attempt, also with a `retry_for` of zero.
 result<void> connection::repeat(retry policy, std::chrono::milliseconds timeout,
                                 const std::function<result<void>(http_client&)>& attempt) {
   const auto start = std::chrono::steady_clock::now();
@@ -144,7 +147,8 @@ result<Body> connection::call(const http_request& request, retry policy) {
                        request.path);
 }
 
-/// A read at a given height needs no quorum.
+/// With `consistency::latest`, the node asks a quorum for the newest height. We leave that out
+/// if the caller names the height to read.
 std::string connection::read_path(const std::string& path, parameters query) const {
   const auto has = [&](std::string_view name) {
     return std::ranges::any_of(
@@ -207,6 +211,8 @@ result<receipt> connection::submit(const operation& request) {
   TALLYMESH_TRY(const auto body, signer ? signer->sign(*this, plain) : plain);
   const auto& verifier = gateways_.front().target().verifier;
   if (verifier) TALLYMESH_CHECK(verifier->expect(*this, body, false));
+  // Other nodes accept an operation only with the account's signature. The signer returns one
+  // that it cannot sign unchanged, and that one must stay at the account's own node.
   auto received =
       wait_for_receipt({.method = http_method::post,
                         .path = "/v1/operations?wait=finalized&timeout_ms=30000",

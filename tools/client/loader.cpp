@@ -46,8 +46,12 @@ std::size_t row_number(const json::value& text) {
   return text.is_string() ? std::strtoull(text.get_string().c_str(), nullptr, 10) : 0;
 }
 
-/// A node can postpone a large row and take the next, smaller one. This finds such rows in the
-/// answer to one request.
+/// Finds rows that were executed out of order, in the answer to one request.
+///
+/// Suppose that rows A and B have the same key. The node postpones A, which is large, and
+/// executes B. We send both again with their ids. Now A is executed and overwrites B, while B
+/// gets its old receipt. That receipt is earlier on the chain than A's, which shows that B must
+/// be executed again.
 class order_check {
 public:
   void postponed(std::uint64_t key_hash) { places_[key_hash] = not_final; }
@@ -91,7 +95,8 @@ void loader::set_window(lane& mine, std::size_t window) {
     threads_.emplace_back([this, &mine] { work(mine); });
 }
 
-/// Distant nodes need many rows in flight. At a slow node, they would only wait and time out.
+/// Widens or narrows the window by one request, after a chunk is finished. A distant node needs
+/// many rows in flight to be busy. At a slow node, they would only wait and time out.
 void loader::adapt_window(lane& mine, std::size_t rows, std::size_t size_bytes,
                           bool was_quick) {
   // After a failure, the destructor may be joining the threads.
@@ -161,7 +166,8 @@ loader::chunk loader::make_operations(chunk rows, std::size_t set_rows) const {
     while (std::cmp_less(end - next, set_rows) && end != rows.end() && end->row
            && !end->row->is_line && builder.add(end->row->object, end->row->expect))
       ++end;
-    // A refused set is sent again after the rest of its request, which would change the order.
+    // A window of 1 promises the order of the rows. The rows of a refused set are sent again
+    // after the rest of its request, so a set is allowed only if nothing follows it.
     if (settings_.window == 1 && end != rows.end()) set_rows = 0;
     if (end - next < 2 || set_rows == 0) {
       operations.push_back(next->row ? single(*next->row) : std::move(*next));
@@ -231,7 +237,9 @@ bool loader::enqueue(lane& mine, pending entry, const std::function<void()>& whi
     changed_.notify_all();
   }
   if (mine.filling.empty()) mine.filling_number = ++chunks_;
-  // Concurrent requests have no order.
+  // Concurrent requests have no order. So if an unfinished chunk has this key, we wait for it.
+  // It may still be filling at another lane, where nobody would send it while we wait, so we
+  // close those chunks first.
   if (entry.key_hash != 0
       && open_keys_.try_emplace(entry.key_hash, mine.filling_number).first->second
              != mine.filling_number) {
@@ -327,7 +335,8 @@ result<http_response> loader::post(connection& node, const chunk& rows, bool is_
     query.emplace_back("dry_run", "true");
     query.emplace_back("consistency", to_string(node.target().consistency));
   }
-  // An earlier attempt may still be executed, so the client needs its receipt.
+  // Only the first attempt may skip rows. After that, an earlier attempt may still be executed,
+  // so we need its receipt. A verifier needs a receipt for each row.
   if (settings_.skips_unchanged && is_first && !verifier)
     query.emplace_back("unchanged", "skip");
   auto answer =
@@ -337,7 +346,8 @@ result<http_response> loader::post(connection& node, const chunk& rows, bool is_
   return answer;
 }
 
-/// False if this or another gateway failed permanently.
+/// Sends a chunk until each operation has its result. False if this or another gateway failed
+/// permanently.
 bool loader::send(lane& mine, connection& node, chunk& rows) {
   auto pause = first_pause;
   for (bool is_first = true; !rows.empty(); is_first = false) {
@@ -434,8 +444,10 @@ void loader::count_stored(const std::string& id, std::uint64_t stored,
     summary_.first_stored.push_back(id);
 }
 
-/// Refused rows are sent again one by one, which gives each its own explanation. `executed`:
-/// null if the gateway has refused the set.
+/// Counts the result of a set. A set is not atomic, so some of its rows can be stored and
+/// others refused. Refused rows go to `again` as single operations, which gives each its own
+/// explanation. So do all rows if the set has not run. `executed`: null if the gateway has
+/// refused the set.
 void loader::count_set(const pending& set, const receipt* executed, std::string_view code,
                        chunk& again) {
   const auto size = set.members.size();
@@ -448,7 +460,8 @@ void loader::count_set(const pending& set, const receipt* executed, std::string_
         if (const auto number = row_number(row); number > 0 && number <= size)
           is_open[number - 1] = true;
   } else if (code == "rows_refused" || (!executed && code == "conflict")) {
-    // Since an earlier attempt, a row was erased or the contract has changed.
+    // An earlier attempt has run, but we cannot learn which rows it has refused: since then,
+    // a row was erased or the contract has changed.
     failure_ = make_error(errc::unavailable,
                           "it is unknown which rows the operation " + set.id
                               + " has stored; you can safely store the same file again");
@@ -492,6 +505,7 @@ bool loader::account(lane& mine, chunk& rows, std::string_view answer) {
       again.push_back(std::move(row));
       continue;
     } else if (executed && !order.is_in_order(row.key_hash, *executed)) {
+      // See `order_check`. With its old id, the row would only get the same receipt again.
       const auto former_id = std::exchange(row.id, new_operation_id());
       row.text.replace(row.text.find(former_id), former_id.size(), row.id);
       again.push_back(std::move(row));

@@ -1,6 +1,24 @@
 // Sends many rows as operations through one or more gateways. It repeats requests with the same
 // operation ids until each row has a receipt, so each row is stored exactly once. The caller's
 // thread reads rows; one thread for each connection sends them.
+//
+// Each gateway has a `lane` (not a lane of the mempool). Rows collect in its `filling` chunk,
+// and full chunks wait in its `queue`. A thread takes a chunk and sends it as one request, and
+// then the unanswered rest, until nothing is left. At most `window` chunks of a lane are in
+// flight. If the queue is full, the caller waits, which bounds the memory.
+//
+// A lost answer does not tell whether the node has executed the request. If we sent the rows
+// with new ids, a call could be executed twice, and a store could overwrite a newer value. With
+// the same ids, the node answers with the first receipts.
+//
+// Rows with the same key must be executed in their order, or the older value would remain:
+// - Concurrent requests have no order. So a key is in at most one unfinished chunk
+//   (`open_keys_`), and a later row waits until that chunk is finished.
+// - Within a request, the node can postpone a row and execute the next one. `order_check` finds
+//   this in the receipts, and the later row is executed once more, with a new id.
+//
+// The first permanent error sets `failure_`, and all threads stop. A refused row is no such
+// error; it is only counted.
 #pragma once
 
 #include "tools/client/connection.hpp"
@@ -74,8 +92,9 @@ struct load_settings {
       false; ///< for CSV: empty text means that an optional field is missing
 };
 
-/// After the first 1,000 stored rows, it sends sets of rows (API.md). An unchanged row begins
-/// this count again, because only single rows can be skipped.
+/// A set of rows (API.md) is cheaper than single operations, but the node can skip an unchanged
+/// row only if it comes alone. So the loader begins with single rows, and sends sets after
+/// 1,000 stored ones. An unchanged row begins this count again.
 class loader {
 public:
   loader(const std::vector<http_target>& gateways, table_name table, load_settings settings);
@@ -135,7 +154,9 @@ private:
   void work(lane& mine);
   bool send(lane& mine, connection& node, chunk& rows);
   result<http_response> post(connection& node, const chunk& rows, bool is_first) const;
-  /// Keeps in `rows` what must be sent again. False if that needs a pause.
+  /// Counts the lines of an answer, one for each operation in `rows`. Keeps in `rows` what must
+  /// be sent again. False if that needs a pause, because the node has left operations
+  /// unfinished.
   bool account(lane& mine, chunk& rows, std::string_view answer);
   bool wait_before_resend(lane& mine, std::chrono::milliseconds pause, const error& why);
   /// `step`: from 1; 0 if no single row is the cause.

@@ -27,7 +27,8 @@ std::string_view take_line(std::string_view& lines) {
   return line;
 }
 
-/// Preparing reveals the values to the node at which the account is a guest.
+/// To encrypt a value, a node must see it in clear. After a fail-over that is not the account's
+/// own node, so we refuse unless it is a reader of the field anyway.
 result<void> check_host(const session& guest,
                         const std::vector<encryption::argument>& arguments) {
   const auto tier = contracts::tier_named(guest.node_tier.value_or(""));
@@ -44,7 +45,9 @@ result<void> check_host(const session& guest,
 
 using preparation = std::variant<api::prepared_line, api::refused_line>;
 
-/// Puts the ciphertexts of `answer` in place of the clear values, if they hold the same.
+/// Puts the ciphertexts of `answer` in place of the clear values. The signature will cover only
+/// the ciphertexts, so a node could encrypt another value and have the account sign it. We
+/// therefore decrypt each one with the key that the node gives us, and compare.
 result<void> take_ciphertexts(const std::vector<encryption::argument>& arguments,
                               const preparation& answer, const digest& chain,
                               json::value& request) {
@@ -159,6 +162,11 @@ result<request_signer::draft> request_signer::read(connection& node, std::string
   return out;
 }
 
+/// Lets the node encrypt the values of encrypted fields, in one request for all drafts.
+///
+/// We cannot tell which values of an invalid operation are confidential. So if its contract has
+/// encrypted fields, it must not reach a node at which the account is a guest, and we return
+/// our own refusal.
 result<void> request_signer::encrypt(connection& node, std::vector<draft>& drafts,
                                      bool blank_is_missing) {
   const auto is_confidential = [](const draft& each) {
