@@ -96,6 +96,9 @@ std::vector<std::filesystem::path> readable_directories() {
   return all;
 }
 
+/// Landlock denies each right in `handled`, except below the directories that a rule allows.
+/// The rights of version 1 are the bits below LANDLOCK_ACCESS_FS_REFER.
+///
 /// The headers of Debian 12 end with version 2 of Landlock. The number for `truncate` is from
 /// https://docs.kernel.org/userspace-api/landlock.html.
 result<void> limit_files_by_landlock(long version) {
@@ -146,14 +149,17 @@ result<void> bind_directory(const std::filesystem::path& source,
   TALLYMESH_CHECK(check(::mount(source.c_str(), target.c_str(), nullptr, MS_BIND, nullptr) == 0
                             && ::statvfs(target.c_str(), &before) == 0,
                         what.c_str()));
-  // A user namespace cannot lift a restriction of the host.
+  // A user namespace cannot lift a restriction of the host, so the remount fails unless it
+  // repeats those of the source.
   flags |= MS_BIND | MS_REMOUNT | MS_NOSUID | MS_NODEV;
   if ((before.f_flag & ST_NOEXEC) != 0) flags |= MS_NOEXEC;
   if ((before.f_flag & ST_RDONLY) != 0) flags |= MS_RDONLY;
   return check(::mount(nullptr, target.c_str(), nullptr, flags, nullptr) == 0, what.c_str());
 }
 
-/// For kernels without Landlock: a new root that has only the directories of the job.
+/// For kernels without Landlock: a new root that has only the directories of the job. An empty
+/// tmpfs becomes the root, and the old root stays at /host while we bind directories from it.
+/// Then we detach the old root, and drop the capabilities that the new user namespace gave us.
 result<void> limit_files_by_mounts() {
   // An unpacked archive has no other name than its descriptor.
   std::map<std::filesystem::path, std::filesystem::path> sources{
@@ -164,7 +170,7 @@ result<void> limit_files_by_mounts() {
     sources[path] = sources[real] = "/host" / real.relative_path();
   }
   TALLYMESH_CHECK(enter_namespaces());
-  // The new root needs a place for a moment, and /proc is known to exist.
+  // The new root must be mounted somewhere until pivot_root, and /proc is known to exist.
   TALLYMESH_CHECK(check(::mount("job", "/proc", "tmpfs", MS_NOSUID | MS_NODEV, "size=64k") == 0
                             && ::mkdir("/proc/host", 0700) == 0,
                         "mounting a tmpfs"));
@@ -186,9 +192,10 @@ struct allowed_call {
   std::vector<scmp_arg_cmp> conditions{};
 };
 
-/// What Landlock or the namespaces do not cover must not be here: signals, new sockets,
-/// connect, mounts, chmod, truncate. libseccomp leaves out the names that a processor does not
-/// have.
+/// The system calls that a job may make. We rely on Landlock or the namespaces only for access
+/// to files. Calls that they do not confine must stay out of this list: signals to other
+/// processes, new sockets, connect, mounts, chmod, truncate. libseccomp leaves out the names
+/// that a processor does not have.
 std::vector<allowed_call> allowed_calls() {
   // clang-format off
   std::vector<allowed_call> all{
@@ -211,17 +218,20 @@ std::vector<allowed_call> allowed_calls() {
   const auto is = [&](unsigned argument, int value) {
     return bits(argument, UINT32_MAX, static_cast<scmp_datum_t>(value));
   };
-  // Before version 3, Landlock lets O_TRUNC empty a file that is not opened for writing.
-  // It lets any file or device be opened in mode 3, which neither reads nor writes.
+  // Two ways to open a file get past Landlock, so these rules leave them out. Before version 3,
+  // O_RDONLY with O_TRUNC empties a file that may only be read. And any file or device can be
+  // opened in access mode 3, which neither reads nor writes.
   for (const auto flags : {bits(2, O_TRUNC | O_ACCMODE, O_RDONLY), bits(2, O_ACCMODE, O_WRONLY),
                            bits(2, O_ACCMODE, O_RDWR)})
     all.push_back({"openat", {flags}});
   for (const int command : {F_GETFD, F_SETFD, F_GETFL, F_SETFL})
     all.push_back({"fcntl", {is(1, command)}});
-  // RLIMIT_DATA counts neither shared memory nor stacks.
+  // RLIMIT_DATA counts neither shared memory nor stacks, so a job could use them to exceed its
+  // limit. Anonymous memory must therefore be private, and must not grow down.
   all.push_back({"mmap", {bits(3, MAP_TYPE | MAP_GROWSDOWN, MAP_PRIVATE)}});
   all.push_back({"mmap", {bits(3, MAP_ANONYMOUS, 0)}});
-  // As root, MADV_HWPOISON (100) would take memory of the host out of service.
+  // Only advice below 64. As root, MADV_HWPOISON (100) would take memory of the host out of
+  // service.
   all.push_back({"madvise", {bits(2, ~std::uint32_t{63}, 0)}});
   constexpr auto thread = CLONE_THREAD | CLONE_FILES;
   // TCP Fast Open would connect a socket to another address.
@@ -252,6 +262,9 @@ result<void> limit_system_calls() {
 
 } // namespace
 
+/// The order matters. The limits need /proc, which is out of reach later. The dialer is forked
+/// before the restrictions, because a child inherits them. Landlock and seccomp need
+/// PR_SET_NO_NEW_PRIVS. The filter comes last, because it forbids the calls of the other steps.
 result<void> enter_sandbox(const sandbox_limits& limits) {
   TALLYMESH_CHECK(limit_resources(limits.memory_bytes));
   TALLYMESH_CHECK(connect_through_dialer(limits));

@@ -1,6 +1,10 @@
 // The job `store`: stores the file's values of the rows that differ. Each store has the row as
 // it was compared as its condition, so the chain refuses it if someone has changed the row
 // since.
+//
+// The user first sees a preview, and then confirms it. These are two processes that share
+// nothing, so the second one computes the changes again. It stores them only if their digest is
+// that of the preview.
 #include "tools/common/operations.hpp"
 #include "tools/job/compare/faults.hpp"
 #include "tools/job/compare/handlers.hpp"
@@ -126,7 +130,8 @@ result<void> send(client::connection& client, const chosen_table& table, bool is
   return {};
 }
 
-/// After an interrupted attempt, the own earlier store is no conflict.
+/// If an earlier attempt was interrupted, its stores now fail our conditions. So a row with a
+/// conflict counts as unchanged if the chain has the file's values.
 result<void> find_unchanged(client::connection& client, const std::string& table,
                             const hidden_parts& hidden, std::vector<planned_row>& rows) {
   for (auto& row : rows) {
