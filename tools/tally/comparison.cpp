@@ -70,7 +70,10 @@ node_comparison compare(std::vector<node_digest> nodes) {
                                 + ", others at " + std::to_string(height));
   std::erase_if(nodes, [&](const auto& x) { return x.height != height; });
   const auto not_compared = out.differences.size();
-  // The salt is a signature of the last block, and a faulty leader can sign it twice.
+  // The digests of tables are salted with a signature of the last block, and a faulty leader
+  // can sign that block twice. An honest node with the other signature has other digests for
+  // the same rows. So we compare only its numbers of records, and do not call the nodes
+  // identical.
   const auto salt =
       most_common<std::string>(nodes, [](const auto& x) { return x.salt_digest; });
   auto same_salt = nodes;

@@ -11,7 +11,8 @@ struct statement {
   signer_list::signer signed_by;
 };
 
-/// The only form of a certificate with this content.
+/// The only text of a certificate with this content. The verifier writes it again and compares,
+/// so that nobody can add or change what the signatures do not cover.
 std::string written(const certified_table& certified, const std::vector<statement>& all,
                     const json::value& members, const signer_list& asked,
                     const configs::genesis& mesh) {
@@ -83,6 +84,9 @@ result<signer_list> only_list(const json::value& members, const trust_anchor& an
   return lists.begin()->second;
 }
 
+/// Takes the result that most proven voters have signed as the reference, and sorts all asked
+/// nodes by how they compare with it. The digests are salted, so a node with another salt has
+/// another digest even for the same rows. It is incomparable, and does not count as different.
 result<proven_consistency> compare(certified_table heading, std::vector<statement> all,
                                    const signer_list& asked) {
   std::vector<signer_list::signer> signers;

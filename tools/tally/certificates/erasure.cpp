@@ -41,7 +41,9 @@ result<const signer_list*> signers_of(const json::value& order, const signer_lis
   return &at->second;
 }
 
-/// Derived from the neighbours, so that signatures do not match if one of them is left out.
+/// Each signature says whether its erasure is the first or the last of its operation. We derive
+/// this from the neighbours in the file. If someone leaves out an erasure, its neighbour
+/// becomes a first or last one, and the signatures no longer match.
 erasure_place place_in(std::span<const json::value> orders, std::size_t index) {
   const auto& order = orders[index];
   const auto is_sibling = [&](const json::value& earlier, const json::value& later) {

@@ -111,6 +111,9 @@ result<std::vector<std::string>> confirm_handovers(const std::vector<handover>& 
     std::vector<std::string> signers;
     for (const auto number : claimed[i].proof.finalization.signers())
       signers.push_back(before.find(number)->name);
+    // The anchor ends before this handover, so we have only its signatures. If the mesh had a
+    // single voter, that voter could hand over to four nodes that it has invented. Its
+    // forgeries would then look as if a quorum of independent nodes had signed them.
     if (signers.size() == 1 && claimed[i].next.voters.size() > 1)
       return make_error(errc::forbidden, "cannot verify the " + noun + ": " + signers[0]
                                              + " alone has appointed the voters of epoch "
@@ -193,6 +196,9 @@ result<proof_basis> signer_list::basis(const std::vector<signer>& checked, block
     (each.is_proven ? out.proven : out.vouched).push_back(nodes[each.place].name);
   if (out.proven.empty())
     return make_error(errc::not_found, "the certificate has no valid signature of a voter yet");
+  // No voter set has the keys of observers, so only the list of signers names them. A few
+  // faulty voters could sign a list with false keys. These keys count only if a quorum has
+  // signed the list.
   if (out.proven.size() < out.quorum) out.vouched.clear();
   out.trusted.push_back(last_block
                             ? "that their link keys were not misused after " + name + " ended"
@@ -202,7 +208,9 @@ result<proof_basis> signer_list::basis(const std::vector<signer>& checked, block
   return out;
 }
 
-/// `voter_sets`: from the epoch of the list on.
+/// Reads lines of number, name and link key, and finds the keys that the voter sets prove. A
+/// voter can be rekeyed between the order and its signature, so its keys in later voter sets
+/// count, too. `voter_sets`: from the epoch of the list on.
 static result<signer_list> parse_signers(const std::string& text,
                                          std::span<const voter_set> voter_sets) {
   signer_list out;
@@ -238,6 +246,8 @@ result<signer_lists> read_signers(const json::value& members, const trust_anchor
     return make_error(handovers.error().code,
                       "invalid certificate: handovers, " + handovers.error().context);
   TALLYMESH_TRY(const auto trusted, confirm_handovers(*handovers, anchor, "certificate"));
+  // A forger would leave out the handover that ends its epoch. So we take the ends of epochs
+  // from the longer history; `confirm_handovers` has shown that the two agree.
   const auto& ended =
       handovers->size() > anchor.handovers.size() ? *handovers : anchor.handovers;
   for (const auto& each : *handovers)

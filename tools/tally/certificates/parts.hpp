@@ -1,5 +1,17 @@
 // What certificates have in common: JSON files that name nodes with their
 // signatures, and can be verified without a node. Any thread.
+//
+// A certificate brings its own evidence of who may sign: the handovers since genesis, and the
+// list of nodes that were asked. The verifier trusts only its `trust_anchor`. It follows the
+// handovers to the voters of the signers' epoch, and takes their link keys from there
+// (contracts/membership.md, "Certificates").
+//
+// Valid signatures are not enough, because keys outlive their epoch. Suppose that a quorum of
+// the voters of epoch 1 has left the mesh, and kept its keys. These nodes can sign a handover
+// to invented voters, or a statement about a block of today. So we compare the handovers with
+// the verifier's own (`confirm_handovers`), and refuse a height or time after the end of the
+// signers' epoch (`signer_list::basis`). What the anchor cannot rule out is shown to the user,
+// in `proof_basis::trusted`.
 #pragma once
 
 #include "configs/genesis.hpp"

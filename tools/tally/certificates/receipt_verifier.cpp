@@ -162,7 +162,9 @@ private:
     if (!proven) return unproven_receipt(ids[0], proven.error().context);
     if (std::cmp_not_equal(proven->content.entry.height, height))
       return unproven_receipt(ids[0], "the proof is for another block");
-    // Its voters can have kept their keys, and the operation is newer than `epochs`.
+    // The voters of an ended epoch can have kept their keys, and could sign anything. We have
+    // sent the operation after the anchor was read, so an epoch that had ended by then cannot
+    // have executed it.
     if (!anchor_.handovers.empty() && proven->basis.epoch < anchor_.handovers.back().next.epoch)
       return unproven_receipt(ids[0], "the voters of an epoch that has ended have signed it");
     const auto& signer = node.target().signer;
@@ -189,7 +191,8 @@ private:
                                     unsalted_request_digest(request->contract, request->action,
                                                             request->arguments)}))
       return "the mesh has executed another operation than the one that was sent";
-    // Such refusals come before the signature is checked.
+    // A node could drop the account's signature, so the proof must name our key. The exceptions
+    // are refusals that come before the signature is checked.
     if (const auto result = proof->facts.result; key && proof->facts.author_key != key
                                                  && !is_refused_for_time(result)
                                                  && result != outcome::unknown_account)
@@ -216,7 +219,9 @@ private:
   std::mutex mutex_;                                    ///< guards all below
   std::map<std::string, contracts::principal> authors_; ///< by the URL of a gateway
   std::map<std::string, contracts::contract> contracts_;
-  /// Each attempt to send an operation has other ciphertexts.
+  /// What was sent and is not verified yet. An id can have several digests, because each
+  /// attempt to send an operation has other ciphertexts, and any of them can be the executed
+  /// one.
   std::map<operation_id, std::set<attempt>> sent_;
 };
 

@@ -7,7 +7,9 @@ namespace tallymesh::tally {
 
 namespace {
 
-/// S38.4. Returns whether the end of the signers' epoch is known.
+/// S38.4: voters can keep their keys after their epoch, and sign invented blocks. So we refuse
+/// a proof that lies after the end of its signers' epoch, by a recovery or by a handover that
+/// the anchor has. Returns whether that end is known.
 result<bool> check_epoch_end(const proofs::proof& proof, const trust_anchor& anchor) {
   const auto epoch = proof.head.epoch;
   if (const auto* plan = find_plan(anchor.mesh.recoveries, epoch)) {

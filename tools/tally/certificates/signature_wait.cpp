@@ -9,7 +9,7 @@ void await_signatures(
   constexpr std::chrono::days longest_wait{7};
   const auto began = clock::now();
   auto deadline = began + within;
-  std::optional<std::int64_t> counter; // starts again with its node
+  std::optional<std::int64_t> counter; // the last `certified_bytes`, which a restart resets
   std::uint64_t read_bytes = 0;
   api::status status;
   progress bar("MiB read", 0);

@@ -8,8 +8,9 @@ namespace {
 
 constexpr const char* trust_kind = "tallymesh trust file";
 
-/// Nodes can have other signatures for the same handover, so it covers only the blocks. Each of
-/// these names the next voters.
+/// Users compare this with other members, so it must be the same at all nodes. Nodes can have
+/// different signatures for the same handover, so it covers only the blocks. That is enough,
+/// because each of these names the next voters.
 std::string fingerprint_of(const trust_anchor& anchor) {
   auto covered = anchor.mesh.first_voter_set().id().hex();
   for (const auto& each : anchor.handovers)

@@ -46,6 +46,8 @@ result<void> subscriber::run() {
     if (!subscription_.follow) {
       if (over) return outcome();
     } else if (first_left_ && clock::now() >= next_retry_ && *after_ >= last_left_) {
+      // Go back to the deliveries that stayed open, because the node may have their keys by
+      // now. We have read past all of them first, so they do not hold up the others.
       after_ = *std::exchange(first_left_, std::nullopt) - 1;
       next_retry_ = clock::now() + wait_for_deliveries;
     }

@@ -1,6 +1,11 @@
 // Receives deliveries from the inbox of a node: reads a page, writes new deliveries to a file,
 // and acknowledges them. If it is stopped at any point, the next run loses nothing and writes
 // nothing twice. Used by `tally delivery take`; one thread.
+//
+// A delivery is acknowledged only after it is on disk. In the other order, a crash between the
+// two steps would lose it, because the node does not offer it again. In this order, the crash
+// makes the node offer it twice, and `inbox_file` drops the second one by its number. Standard
+// output has no such memory, so there a delivery can be repeated.
 #pragma once
 
 #include "tools/common/mesh.hpp"

@@ -149,6 +149,12 @@ result<api::table_digests> digests_in(const json::value& signature, std::string_
   return digests;
 }
 
+/// Collects the digests of all members, and compares them. Digests are comparable only at the
+/// same height, and the mesh keeps writing. `ask_each` therefore chooses a height, waits until
+/// the nodes have it, and asks each for its digests at that height. `ask_through_chain` submits
+/// an order instead, which all nodes answer for the same block.
+///
+/// A node that is slow or stopped is not a difference. The result is then "not compared".
 class mesh_comparison {
 public:
   mesh_comparison(gateway own, membership::overview members, std::chrono::seconds timeout)
@@ -333,7 +339,9 @@ private:
     return have_all_answered;
   }
 
-  /// A node that computes other results halts, so it answers no order. But it has signed them.
+  /// A node that computes other results halts, so it never answers our order, and would only
+  /// count as not compared. But it has signed its execution digest before, and that shows the
+  /// difference.
   void add_attested_differences() {
     for (const auto& each : nodes)
       if (each.failure && overview_.node(each.node).state == "differs")

@@ -130,7 +130,8 @@ exit_code show_checked(const result<erasure_certificate>& certificate, const inv
 result<erasure_certificate> check_certificate_text(const std::string& text,
                                                    const trust_anchor& anchor) {
   TALLYMESH_TRY(const auto file, parse_json(text));
-  // Parsing drops all but one of the members with the same name.
+  // Parsing drops all but one of the members with the same name. A person could then read a
+  // forged member in the file, while we verify the genuine one.
   if (json::serialize(file) + "\n" != text)
     return malformed_certificate("its text was changed");
   return check_certificate(file, anchor);
@@ -167,7 +168,9 @@ result<erasure_certificate> fetch_certificate(client::connection& client,
   TALLYMESH_TRY(const auto answer, client.erasure(request.operation));
   TALLYMESH_TRY(auto certificate, check_certificate_text(answer.certificate, anchor));
   TALLYMESH_CHECK(check_covers_request(client, certificate.erasures, request));
-  // No signature names a copy before all copies of its node have confirmed.
+  // No signature names a copy before all copies of its node have confirmed. So that the user
+  // still sees which ones are awaited, we add them from the unsigned part of the answer, but
+  // never as erased.
   for (const auto& each : answer.places)
     if (const auto kind = contracts::erasure::place_kind_named(each.kind);
         kind && kind != contracts::erasure::place_kind::node && each.state != "erased")
