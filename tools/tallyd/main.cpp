@@ -109,7 +109,9 @@ void start_logging(const configs::node_config& config) {
   spdlog::set_default_logger(std::move(logger));
 }
 
-/// S40.6: of the last epoch that the node knows. The executor checks each epoch that it runs.
+/// S40.6: refuses to start if this release has neither the VM of genesis, nor that of the last
+/// epoch that the node knows. This only finds a wrong release early: the executor checks each
+/// epoch that it runs.
 result<void> check_vm(const configs::node_config& config) {
   const auto& first = config.mesh.vm;
   const auto fit = contracts::check_vm(first.version, first.prices);
@@ -201,7 +203,9 @@ bool wait_for_signals(const sigset_t& signals, const arguments& options,
   }
 }
 
-/// S40.5: all parts of the node begin with the new ledger. The process keeps its id.
+/// S40.5: after the node has loaded a checkpoint, all its parts must begin with the new ledger.
+/// So the process executes tallyd again. It keeps its id, so systemd and the pid file still
+/// find it.
 [[noreturn]] void start_again(const arguments& options) {
   const auto failure = replace_process(program_directory() / "tallyd", options.all);
   spdlog::critical("cannot start again: {}; the next start installs the checkpoint",
