@@ -29,7 +29,8 @@ struct principal {
   scope_set scopes = {};
   std::uint32_t times_disabled = 0;
   contracts::standing standing = standing::own;
-  /// In `mesh` and `settlement`, and to settle in other contracts.
+  /// Whether its operations need its own signature to call `mesh` or `settlement`, or to settle
+  /// in another contract (mesh_facts::party::must_sign).
   bool party_must_sign = false;
   /// When its party last got another host. Its tokens, passwords, sessions and webhooks from
   /// before are void. 0 at the party's own node.
@@ -47,7 +48,7 @@ struct principal {
   /// This node serves its party, and vouches for it.
   bool is_at_home() const { return standing == standing::own || is_hosted(); }
   /// Whether it administers what this node keeps for the party: tokens, logins, webhooks and
-  /// reports. Neither the host's administrators do, nor guests.
+  /// reports. The host's administrators and guests do not.
   bool manages(std::string_view party_name) const {
     return is_admin && party == party_name && is_at_home();
   }
@@ -66,11 +67,13 @@ inline std::string qualified(const std::string& account, const std::string& part
   return account.find('@') == account.npos ? account + "@" + party : account;
 }
 
-/// What an account such as "li-na@hq" may do at the node `here`.
+/// What an account such as "li-na@hq" may do at the node `here`. `full_name` must contain an at
+/// sign; otherwise this throws.
 principal principal_named(const mesh_facts& mesh, const std::string& here,
                           const std::string& full_name);
 
-/// Also the name of its node. "unknown" for a party that the tables do not have yet.
+/// The name of a party, which is also that of its node. "unknown" for a party that the tables
+/// do not have yet.
 std::string party_name(const mesh_facts& mesh, node_index number);
 /// Returns account@party.
 std::string account_name(const mesh_facts& mesh, const account_id& account);

@@ -85,8 +85,8 @@ struct version_reader {
   }
 };
 
-/// A table has no row as long as its indexes are stored under their positions, and no rows were
-/// converted in steps.
+/// Writes a row of mesh.layouts for each table of `version` that needs one. A table needs none
+/// as long as the slot of each index is its position, and it has no conversion.
 result<void, refusal> store_tables(transaction& tx, const contract& version) {
   for (const auto& table : version.tables) {
     const value_list key{table.full_name, raw_value(version.source)};
@@ -99,6 +99,7 @@ result<void, refusal> store_tables(transaction& tx, const contract& version) {
     }
     if (is_plain && !stored) continue;
     auto row = make_row({{"digest", key[1]}, {"slots", slots}, {"table", key[0]}});
+    // `tx.put` merges over the stored row, so null must clear an earlier conversion.
     for (const auto* name : {"migrates", "since_height", "since_index", "until_height"})
       put(row, name, value());
     if (const auto& conversion = table.conversion) {

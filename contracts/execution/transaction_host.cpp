@@ -32,8 +32,9 @@ actor transaction_host::reading() const {
   return author;
 }
 
-/// Reading another contract's table needs a right of this contract. The author's rights do not
-/// count: the contract could copy what the author may read to a table that others can read.
+/// Reading another contract's table needs a right of this contract. A right of the author is
+/// not enough: the contract could copy what the author may read to a table that others can
+/// read. But the author's scopes must allow the read, too.
 result<const table*, refusal> transaction_host::readable(std::string_view name) const {
   if (name.find('.') == std::string_view::npos) return own(name);
   const auto* found = tx_.rules().find_table(name);

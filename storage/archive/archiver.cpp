@@ -371,6 +371,8 @@ bool archiver::remove_discarded() {
   or_fail(archive_.local->remove(name));
   if (archive_.remote) or_fail(archive_.remote->remove(name));
   or_fail(env_.write([&](write_transaction& tx) { tx.erase(discarded, as_bytes(name)); }));
+  // If an earlier step has failed, this does not count as work. Each failed upload of
+  // `update_outdated` leaves a name here, so the caller would never take its idle pause.
   return problem_.empty();
 }
 

@@ -103,7 +103,8 @@ private:
   static std::set<block_height> outdated_segments(const ledger& chain,
                                                   const batch_store& batches);
 
-  // The steps. They throw, and return true if they have done something.
+  // The steps. They throw, and return true if `work` should run again soon. `end_outage` and
+  // `survey` always return false.
   bool end_outage();
   bool survey();
   bool update_outdated();

@@ -13,7 +13,9 @@ using namespace ledger_records;
 
 namespace {
 
-/// The keys of `erasing`.
+/// The keys of `erasing`. Each has a height. `through`: all orders up to it are carried out.
+/// `ordered`: the last block with an order. `restored`: the lowest block that was fetched since
+/// the last `repeat_erasures`.
 constexpr std::string_view through_key = "through", ordered_key = "ordered",
                            restored_key = "restored";
 
@@ -127,7 +129,8 @@ class execution_editor {
 public:
   execution_editor(const transaction& tx, ledger_edits& out) : t_(tx), out_(out) {}
 
-  /// False if the node lacks the block.
+  /// Finishes the present block and loads this one, unless it is loaded. False if the node
+  /// lacks the block.
   bool can_load(block_height height) {
     if (height == height_) return true;
     finish();
@@ -153,8 +156,8 @@ public:
     return found == last_changes_.end() ? std::nullopt : std::optional(found->second);
   }
 
-  /// Erases its rows, and the events of its operation, which can have the same data. Returns
-  /// the receipt of that operation.
+  /// Erases the values of this change, and the events of its operation, which can have the same
+  /// data. Returns the receipt of that operation.
   const receipt& erase_change(std::uint32_t index) {
     auto erased = packed_->change_at(index);
     // The first values of a key are read from its second change, so they seem erased as soon as

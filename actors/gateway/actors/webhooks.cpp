@@ -23,6 +23,8 @@ caf::behavior webhooks_behavior(io_actor<webhooks_state>* self, assembly_ptr par
   auto& state = self->state;
   state.parts = parts;
   node::prepare(self);
+  // One thread serves all webhooks, so it must not wait for a remote archive. A worker reads
+  // such events instead.
   storage::allow_archive_reads(storage::archive_access::local);
   state.hooks.emplace(parts->api, parts->settings.webhooks, self->io());
   if (const auto started = state.hooks->start(); !started) {

@@ -13,13 +13,13 @@ std::optional<T> if_set(T content) {
   return content == T() ? std::nullopt : std::optional<T>(std::move(content));
 }
 
-/// `key`: a list or null.
 /// For a list that is absent if it is empty.
 template <class T>
 std::optional<std::vector<T>> if_any(std::vector<T> list) {
   return list.empty() ? std::nullopt : std::optional(std::move(list));
 }
 
+/// `key`: a list or null.
 api::key_or_null published_key(value key);
 /// `lane`: name of the lane's node. `events_left_out`: events that were removed from it.
 api::receipt published(const receipt& executed, std::string_view lane,

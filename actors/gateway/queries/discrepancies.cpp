@@ -18,8 +18,10 @@ namespace {
 
 namespace reconciliation = contracts::reconciliation;
 
-/// Reads one list for each state and side ("from" and "to"). A position is the number of the
-/// list, then the position in its index. Returns the next one; empty at the end.
+/// Adds a page of the discrepancies of the reader's party to `out`. The party can be on either
+/// side, so each state has two lists: one in index 0 ("from") and one in index 1 ("to"). The
+/// first byte of `position` is the number of the list, and the rest is the position in its
+/// index. Returns the position of the next page; empty after the last one.
 result<bytes> collect_discrepancies(std::vector<value_map>& out, const query_context& context,
                                     const contracts::table& table,
                                     const std::vector<std::string>& states, bytes_view position,
@@ -52,7 +54,7 @@ result<bytes> collect_discrepancies(std::vector<value_map>& out, const query_con
   return bytes();
 }
 
-/// Sorted, and each one once.
+/// The distinct lines, sorted.
 std::vector<std::string_view> lines_in(std::string_view text) {
   std::set<std::string_view> lines;
   while (!text.empty()) {
@@ -85,6 +87,8 @@ public:
       row.compared = disputed_fields(*key, compared);
       row.current = disputed_fields(*key, current);
     }
+    // The reader may know of the row if the key gives the right to read, or if the reader sees
+    // one of the two versions. A text that is no valid key needs the right to read all rows.
     if (!(key ? visible_.has_key(*key) : visible_.has_all()) && !row.compared && !row.current)
       return std::optional<disputed_row>();
     if (row.compared || (key && visible_.has_key(*key))) {
@@ -193,6 +197,7 @@ result<discrepancy_details> get_discrepancy(const query_context& context, const 
   discrepancy_details details{*visible};
   if (skipped == keys.size()) return details;
   const auto disputed = lines_in(contracts::text_in(*visible, "fields"));
+  // Only the disputed fields are shown, so only these are decrypted.
   const auto narrowed = context.for_fields({disputed.begin(), disputed.end()});
   dispute_reader reader(disputed.empty() ? context : narrowed, *visible, *subject);
   if (context.rights.may_see_declaration(*subject)) {

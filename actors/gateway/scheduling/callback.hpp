@@ -21,7 +21,8 @@ struct request_failure {
   error cause;
 };
 
-/// Logs the exception that is being handled, and returns what the client is told of it.
+/// Returns the error for the client. Call it in a catch block. A `request_failure` yields its
+/// cause. Any other exception is logged, and yields errc::internal.
 error report_exception();
 
 template <class T>
@@ -48,7 +49,7 @@ public:
     };
   }
 
-  /// Runs `work`, and passes an exception on as errc::internal.
+  /// Runs `work`. If that throws, the receiver gets the error of `report_exception`.
   template <class Work>
   void guard(Work&& work) const {
     try {

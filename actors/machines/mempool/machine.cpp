@@ -22,7 +22,8 @@ constexpr std::size_t large_forwarded_batch = 256;
 constexpr std::size_t max_early_bytes = 64 * 1024;
 /// While nothing changes, announcements are repeated up to this many times more slowly.
 constexpr std::int64_t slowest_announcements = 4;
-/// Each batch causes n² announcements, so a large mesh pauses between them.
+/// Each batch causes n² announcements, so a node pauses between its own: the number of voters,
+/// divided by this, is the pause in milliseconds.
 constexpr std::int64_t voters_per_paused_ms = 6;
 
 /// True if `cut` has one well-formed tip for each lane, in the order of the lanes.
@@ -139,7 +140,7 @@ void machine::take_over(machine&& old) {
 }
 
 /// The handler of an event mostly just records what has happened. The steps after it then do
-/// whatever has become due, whichever event it was. So an alarm needs no handler of its own.
+/// whatever has become due, whichever event it was. So an alarm only has to wake the machine.
 std::vector<effect> machine::handle(event happened) {
   now_ms_ = happened.at.monotonic_ms;
   quotas_.set_time(happened.at.wall_ms);
@@ -917,8 +918,8 @@ void machine::on(const cut_finalized& event) {
   expected_operations_ = unfinal + submitted_.queued().operations;
   // Own operations have become final, so their clients will soon send the next ones, and the
   // next batch waits for them (`batch_due_ms`). The more is queued already, the less there is
-  // to gain, and the more operations would be delayed. So the wait shrinks with the square of
-  // the share that was in batches.
+  // to gain, and the more operations would be delayed. So the wait is proportional to the
+  // square of the share that was in batches.
   const auto max_wait_ms = settings_.regroup_ms * pace_.load_percent / 100;
   expected_until_ms_ =
       now_ms_ + max_wait_ms * unfinal * unfinal / (expected_operations_ * expected_operations_);
@@ -980,8 +981,9 @@ void machine::read(node_index sender, const fetched_batches& message) {
   const bool certified = requested && requested->certified;
   const auto after =
       std::max(requested ? requested->after_seq : lane.tip().seq, lane.final_tip.seq);
-  // The newest batch has the requested digest, and each batch contains the digest of the next
-  // one. The digests do not cover the signatures, so these are verified one by one.
+  // The newest batch has the requested digest, and each batch contains the digest of its
+  // parent, which follows it in the message. The digests do not cover the signatures, so these
+  // are verified one by one.
   for (const auto& received : message.batches) {
     if (!is_acceptable(received, certified)) {
       ++dropped_;

@@ -193,8 +193,8 @@ std::int64_t scheduler::bytes_wait_ms(const node_state& node, const balance& byt
 }
 
 /// S33.4: the next operation of one node, if the node has credit. Reserved operations come
-/// first. Then comes the account with the lowest `turn_gas`, and among equal ones the oldest
-/// operation.
+/// first, and while the first of them waits for bytes, the node runs no other. Then comes the
+/// account with the lowest `turn_gas`, and among equal ones the oldest operation.
 const deferred_operation* scheduler::next_of(const node_state& node) const {
   if (node.usage.busy_until_us > clock_us_) return nullptr;
   const balance bytes(node.usage, *mesh_, time_ms_);
@@ -265,13 +265,16 @@ void scheduler::remove(const deferred_operation& done, std::uint64_t gas) {
 /// S33.6: drops the deferred operations of parties that have moved to another host. Such a
 /// party sends them again through the new host, where they would be skipped as known while they
 /// wait here. The old host no longer vouches for them anyway.
+///
+/// A party's queue can also be at a node where its accounts are guests. So a queue is dropped
+/// only if its first operation was ordered no later than the move.
 void scheduler::drop_moved() {
   std::vector<account_id> moved;
   for (const auto number : waiting_)
     for (const auto& [name, each] : nodes_.at(number).queues)
       if (const auto party = hosted_party_of(name);
           party && mesh_->host_of(*party) != number
-          && mesh_->parties[*party].moved_height >= each.front().height) // or it is a guest's
+          && mesh_->parties[*party].moved_height >= each.front().height)
         moved.push_back({name, number});
   for (const auto& [name, number] : moved)
     for (const auto& queues = nodes_.at(number).queues; queues.contains(name);)

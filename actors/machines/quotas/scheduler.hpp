@@ -32,8 +32,9 @@
 
 namespace tallymesh::quotas {
 
-/// Every operation, and each row of a set, can use this much gas at once. Windows of lanes
-/// bound the sum (S32).
+/// An operation, and each row of a set, can use this much gas without credit. It must still
+/// wait if it lacks bytes, or behind deferred operations of its account. Windows of lanes bound
+/// the sum (S32).
 constexpr std::uint64_t base_gas = 16'000;
 /// S33.2: storing a row takes longer than its gas says. Returns the gas for what an operation
 /// has written beyond the bytes that the window of its lane bounds.

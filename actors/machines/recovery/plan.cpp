@@ -8,9 +8,9 @@ namespace tallymesh::recovery {
 
 namespace {
 
-/// S30.3: how many views a block without a certificate may skip; as many as fail in weeks. The
-/// chain continues from the view of the base, so a made-up block with a huge view could use up
-/// the numbers.
+/// S30.3: how many views a block without a certificate may skip. The chain continues from the
+/// view of the base, so a made-up block with a huge view could use up the numbers. A real mesh
+/// skips so many only if its views keep failing for weeks.
 constexpr view_number max_uncertified_views = 1 << 20;
 
 error refusal_of(const statement& statement, errc code, const std::string& problem) {

@@ -10,7 +10,9 @@
 // The longest ledger would be the wrong base. Suppose that one node collects the finalization
 // of a block, sends the receipts, and is then destroyed. No participant has executed this
 // block, but those who voted for it have stored it with its notarization. So the base is the
-// certified block with the highest view that some participant can execute.
+// certified block with the highest view that some participant can execute. If at most f
+// participants have kept their votes, it can also be a later block of that participant's ledger
+// (see `base_of`).
 // actors/consensus/MEMBERSHIP.md (S30) says when this is sure to include all final blocks.
 #pragma once
 

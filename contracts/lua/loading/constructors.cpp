@@ -27,7 +27,8 @@ std::string join(const std::vector<std::string>& parts) {
   return text;
 }
 
-// Lua's messages quote invalid input, and the cut can split a character.
+// Lua's messages can quote input that is not UTF-8. Shortening a valid text can also split its
+// last character, so the loop removes up to three bytes of that.
 std::string printable(std::string text, std::size_t max_bytes) {
   if (text.size() > max_bytes) {
     text.resize(max_bytes);
@@ -80,7 +81,8 @@ std::string_view text_at(lua_State* lua, int at) {
   return {raw, size};
 }
 
-/// Types can only be created while the file is loaded, since creating them costs no gas.
+/// Types can only be created while the file is loaded. They are kept outside the sandbox's
+/// memory, and gas does not pay for them.
 static void check_reading(lua_State* lua) {
   if (!sandbox::of(lua).reading())
     fail_at_line(lua, "types are made when the file is read; make this one before return");
@@ -533,7 +535,8 @@ static int further_name(lua_State* lua) {
   fail_at_line(lua, no_such_name(name));
 }
 
-/// Replaces the table below the top by its field with this name.
+/// Pushes the field with this name of the table at the top, which may be frozen. It leaves one
+/// more value below the field, so the caller must restore the stack.
 static void enter(lua_State* lua, std::string_view name) {
   push_content(lua, -1);
   lua_pushlstring(lua, name.data(), name.size());

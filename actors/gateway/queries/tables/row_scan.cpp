@@ -31,7 +31,8 @@ row_scan::next_range(const storage::walk_range& rest) const {
   return range;
 }
 
-/// A position after all keys below `end`, and before `end`.
+/// An ascending page continues after its position, but the next one must include `end` itself.
+/// So this returns a position that is below `end`, and not below any smaller key.
 static bytes position_before(bytes end) {
   if (end.back() == 0) {
     end.pop_back();
@@ -61,17 +62,17 @@ result<storage::row_page> row_scan::read(bytes_view after, std::size_t max_bytes
 result<storage::row_page> row_scan::read_stored(bytes_view after, std::size_t max_bytes,
                                                 const storage::walk_range& within,
                                                 std::size_t limit) const {
-  constexpr std::size_t range_bytes = 256; // what the search for a range counts
+  constexpr std::size_t range_bytes = 256;
   if (!ranges_) return ledger_.tables.rows_at(table_, height_, after, max_bytes, within, limit);
   const bool descending = within.descending;
   auto start = to_bytes(within.from), end = to_bytes(within.to);
   if (!after.empty()) (descending ? end : start) = to_bytes(after);
-  if (!after.empty() && !descending) start.push_back(0);
+  if (!after.empty() && !descending) start.push_back(0); // the smallest key above `after`
   storage::row_page page;
   for (std::size_t read_bytes = 0;; read_bytes += range_bytes) {
     TALLYMESH_TRY(const auto range, next_range({start, end, descending}));
     if (!range) return page;
-    // One more row shows whether a full page has a successor.
+    // One more row shows whether a full page has a successor. `limit + 1` is 0 for SIZE_MAX.
     TALLYMESH_TRY(auto part,
                   ledger_.tables.rows_at(table_, height_, {}, max_bytes - read_bytes,
                                          {range->from, range->to, descending},

@@ -606,6 +606,8 @@ void applier::lock() {
         || row.change.was_deleted || row.change.has_left || !row.change.origin.empty())
       request.deleted.insert(key);
   }
+  // A repeated attempt asks only for the rows that the application had locked, so the deletes
+  // of the earlier attempts still count. After a rollback, `local` is empty, and they do not.
   batch_.has_deletes =
       !request.deleted.empty() || (batch_.has_deletes && !batch_.local.empty());
   if (request.keys.empty() && !has_work) return finish();
@@ -671,8 +673,8 @@ void applier::plan_all() {
 }
 
 /// A mirror has no local changes and no local columns. So its row is written whole, or removed
-/// if the account cannot see it on the chain (R1.3). A row that must wait loses its erased
-/// values all the same (R4.2).
+/// if the account cannot see it on the chain (R1.3). An erased row is removed at once, even if
+/// a later change of its key must wait (R4.2).
 void applier::plan_mirrored(task& row) {
   const auto& change = row.change;
   if (!row.held && change.needs_values() && !row.fetched.problem.empty())
@@ -863,11 +865,13 @@ void applier::plan_update(task& row, const local_row& local, const value_map& ta
 /// For a request whose fetch has found no row on the chain. That alone proves no delete: the
 /// row can be hidden from the account, or may never have been sent.
 ///
-/// R1.2: the row stays, unless the chain has deleted it, and either had exactly this row or a
-/// person has asked for a repair. It also goes if its insert was discarded.
-///
-/// R4.2: it is erased if a change that waited has erased it. The same holds if a repair or a
-/// catch-up finds it erased on the chain, but a catch-up spares a row that was inserted again.
+/// So the local row stays (R1.2), except in these cases:
+/// - The chain has deleted it. A repair then removes it. A catch-up does so only if the chain
+///   once had exactly this row.
+/// - Its insert was discarded (`withdraw`).
+/// - The chain has erased it (R4.2). Either the task knows that (`was_erased`), or the fetch
+/// for a
+///   repair or a catch-up shows it. A catch-up spares a row that was inserted again.
 void applier::plan_missing(task& row, const local_row& local) {
   if (local.state != local_row::presence::present) return;
   const auto state = row.fetched.state;

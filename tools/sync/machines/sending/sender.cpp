@@ -589,6 +589,8 @@ void sender::merge_loads(const std::vector<bool>& may_merge) {
       entries.push_back(change);
     }
     if (entries.size() == 1) continue;
+    // `prepare` has recorded these entries already. An update only points to its entry, so it
+    // stores the new id.
     const auto id = merged_id_of(entries, options_.instance);
     for (auto* change : entries)
       change->operation = id;

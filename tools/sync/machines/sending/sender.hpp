@@ -207,7 +207,7 @@ public:
   std::vector<effect> handle(event happened);
 
   bool is_loading() const { return selected_ == entry_status::loading; }
-  /// Entries that have got an outcome.
+  /// For the progress of a load: how often an entry has left the queue, also to wait or pause.
   std::uint64_t finished() const { return finished_; }
 
 private:

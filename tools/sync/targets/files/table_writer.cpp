@@ -5,7 +5,8 @@ namespace tallymesh::tally::sync::files {
 namespace {
 
 constexpr std::size_t max_manifest_bytes = 1 << 20;
-/// The last line of a file can end beyond its size.
+/// A new file begins only after the last one has reached `file_bytes`, so a file can exceed
+/// that limit by one line.
 constexpr std::size_t max_read_bytes = 2 * files_settings::max_file_bytes;
 
 } // namespace
@@ -48,8 +49,9 @@ std::string table_writer::reason_to_reload(const manifest& stored) const {
   return std::cmp_equal(committed, stored.files) ? "" : "files were removed or added";
 }
 
-/// F6: copies the changes above `height`, and returns the manifest without them. It changes no
-/// data file, so it can be repeated.
+/// F6: a recovery of the mesh has lost the blocks above `height`. This copies their changes to
+/// `_lost`, and returns the manifest without them. It changes no data file, so it can be
+/// repeated after a crash. `open` removes the changes when it has written that manifest.
 result<manifest> table_writer::rewound(manifest stored, const client::session& session,
                                        std::uint64_t height) {
   const event_place end{height + 1, 0}, cursor = event_place::from_id(stored.cursor);
@@ -157,7 +159,7 @@ result<void> table_writer::write_declarations() {
 void table_writer::add(const chain_event& event) {
   const auto at = event.place();
   const auto& key = list_of(event.key.json);
-  // Another key is from a removed table that had the same name.
+  // A key with another number of fields is from a removed table that had the same name.
   if (event.table != table_ || key.size() != schema_.declared->key.size()) return;
   if (event.kind == "erase" && has_lost_changes())
     erased_if_lost_[key_prefix(schema_, key)].push_back({at, event.scope});
@@ -244,7 +246,9 @@ result<std::string> table_writer::read_committed_lines(event_place last_file) {
   return lines;
 }
 
-/// F1. The last file is written even if it gets no line, because it can have uncommitted ones.
+/// F1: appends the buffered changes, and begins a new file when the day changes or the file is
+/// full. The last file is written even if all changes go to new ones, because it can have
+/// uncommitted lines.
 result<void> table_writer::append_changes() {
   if (changes_.empty()) return {};
   const auto last_file = [&] { return files_.rbegin()->first; };

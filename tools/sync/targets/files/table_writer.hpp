@@ -36,7 +36,7 @@ BOOST_DESCRIBE_STRUCT(manifest, (),
                       (format, chain, account, visibility, columns, height, cursor, files,
                        changes, changes_in_last_file, recoveries))
 
-/// Nothing if there is none. Errors: also bad_config, if it cannot be read.
+/// Nothing if there is none. Errors: also bad_config, if it is damaged or of another format.
 result<std::optional<manifest>> read_manifest(objects::object_store& store,
                                               const std::string& table);
 

@@ -31,8 +31,8 @@ exact_row cells_for(const table_binding& binding, const value_map& values) {
   return cells;
 }
 
-/// Values that say nothing, and that probably no other row has. The column may take none of
-/// them.
+/// Candidates for a placeholder, in the order in which to try them. They reveal nothing, and
+/// probably collide with no other row in a unique column. The column can refuse all of them.
 std::vector<database::cell> placeholders(const local_column& column, std::size_t serial) {
   using database::cell_type;
   std::vector<database::cell> all;
@@ -206,7 +206,8 @@ private:
   void blame(const goal& row, std::string problem) {
     blame(row, violation{violation::kind::rejected, std::move(problem)});
   }
-  /// Only a delete can be referenced.
+  /// Keeps the first problem of each write. `referenced` becomes `rejected` unless the write
+  /// deletes its row.
   void blame(const goal& row, violation found) {
     if (found.is_referenced() && !deleted_.contains(row.cause))
       found.cause = violation::kind::rejected;
@@ -273,10 +274,14 @@ private:
     return type.kind == contracts::field_kind::int64 ? type.max : INT64_MAX;
   }
 
-  /// This database goes on after the greatest key that it gets, so one huge key would leave
-  /// none for the application. But a plain limit would not do: after a key just below it, the
-  /// next keys of all writers are above it. So the last sixteenth can be entered in small
-  /// steps, and only its upper half stays free. A narrow column can be full in ordinary use.
+  /// This database generates keys above the greatest one in the table. So a partner could use
+  /// them all up by inserting one huge key. A fixed limit would not do: after a key just below
+  /// it, the next keys of all writers would be refused.
+  ///
+  /// So a key in the last sixteenth of the column's range passes only if it is close to the
+  /// greatest key so far. If the column has 32 bits or more, no new greatest key passes in the
+  /// upper half of that sixteenth. A narrower column has no such reserve, because ordinary use
+  /// can fill it.
   result<bool> would_use_up_keys(const goal& row, const field_binding& shared,
                                  std::int64_t key) {
     const auto max = max_key(shared.column);
@@ -600,11 +605,11 @@ private:
 
   // --- The writes
 
-  /// We write only the net effect on each row, so no order of the writes may satisfy the
-  /// constraints, although the writer's own statements did. Two rows can swap a unique value,
-  /// or refer to each other. Rows that fail are first repeated as long as others succeed. Those
-  /// that are left get three remedies in turn: a placeholder for their unique values, NULL for
-  /// their references, and a delete with a new insert.
+  /// We write only the net effect on each row. So it can happen that every order of the writes
+  /// violates a constraint, although the writer's own statements did not. Two rows can swap a
+  /// unique value, or refer to each other. Rows that fail are first repeated as long as others
+  /// succeed. Those that are left get three remedies in turn: a placeholder for their unique
+  /// values, NULL for their references, and a delete with a new insert.
   result<void> write_all() {
     std::vector<std::size_t> left;
     for (std::size_t i = 0; i < goals_.size(); ++i) {
@@ -884,7 +889,7 @@ private:
   /// tables, of which undo has no copy. No capture shows these, so we compare the database's
   /// count of deleted rows with the deletes that we know (R2.5).
   ///
-  /// Changes the goal only if it succeeds.
+  /// If a statement that writes the row fails, the goal stays as it was, for another attempt.
   result<void> write(goal& row) {
     auto exists = row.exists;
     if (fires_triggers_) { // a trigger may have inserted or deleted this row meanwhile
@@ -980,7 +985,7 @@ private:
     return {violation::kind::referenced, rows};
   }
 
-  /// Returns whether the column has taken one.
+  /// Tries the placeholders in turn. Returns whether the column has taken one.
   result<bool> set_placeholder(const goal& row, const local_column& column) {
     for (const auto& content : placeholders(column, ++placeholder_serial_)) {
       TALLYMESH_TRY(const auto reason, replica_.attempt([&] {
@@ -991,7 +996,8 @@ private:
     return false;
   }
 
-  /// Changing it could make the database change or refuse other rows.
+  /// Whether a foreign key refers to the column. Changing it could then make the database
+  /// change or refuse other rows.
   bool is_referenced(const goal& row, const std::string& column) const {
     return std::ranges::any_of(keys_into(row), [&](const foreign_key* key) {
       return std::ranges::count(key->parts, column, &foreign_key::part::parent) > 0;

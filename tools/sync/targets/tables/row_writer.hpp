@@ -25,11 +25,12 @@ namespace tallymesh::tally::sync {
 result<std::map<row_key, applying::local_row>>
 lock_local_rows(local_database& local, const plan& planned, const applying::lock_rows& request);
 
-/// Tries to lock it, and waits as long as replica::with_limited_waits allows.
+/// Tries to lock the row, and waits as long as replica::with_limited_waits allows.
 result<void> wait_for_row(replica& transaction, const plan& planned, const row_key& key);
 
 /// R2.2 to R2.5, and R4.1. Also takes back what earlier statements of the transaction have made
-/// triggers write. `height`: of the copies. `table`: instead of the one that receives.
+/// triggers write. `height` is stored with the copies for undo. `table`: if set, all rows are
+/// written there, and not to the tables that `planned` names for their keys.
 result<applying::rows_written> write_local_rows(replica& transaction, const plan& planned,
                                                 std::span<const applying::row_write> writes,
                                                 std::uint64_t height,
