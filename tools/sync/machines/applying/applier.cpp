@@ -870,8 +870,7 @@ void applier::plan_update(task& row, const local_row& local, const value_map& ta
 ///   once had exactly this row.
 /// - Its insert was discarded (`withdraw`).
 /// - The chain has erased it (R4.2). Either the task knows that (`was_erased`), or the fetch
-/// for a
-///   repair or a catch-up shows it. A catch-up spares a row that was inserted again.
+///   for a repair or a catch-up shows it. A catch-up spares a row that was inserted again.
 void applier::plan_missing(task& row, const local_row& local) {
   if (local.state != local_row::presence::present) return;
   const auto state = row.fetched.state;
