@@ -237,7 +237,7 @@ class Comparing(Clerk):
         shown = ""
         for _ in range(4):
             browser.go("overview")
-            self.click("a.line")
+            self.click("a.line[href^='#/discrepancy']")  # coop's copy is listed too, once its node has reported the difference
             browser.find("td")
             shown += " ".join(browser.texts("td"))
             self.click(".heading button", "答复")
