@@ -30,12 +30,16 @@ as_root() {
   fi
 }
 
+# Prints the number of this system's release, such as 12. Debian's testing and unstable have none.
+debian_release() { sed -n 's/^VERSION_ID="\?\([0-9]*\).*/\1/p' /etc/os-release; }
+
 # missing_packages [SECTION...]: those of tools/packages that are not installed, one per line. It takes the packages
 # before the first section, and those of each SECTION. Node.js can also come from elsewhere.
 missing_packages() {
   local name
-  awk -v sections=" $* " '/^\[/ { skips = !index(sections, " " substr($1, 2, length($1) - 2) " "); next }
-    !skips && /^[^#]/ && !seen[$1]++ { print $1 }' "$project_dir/tools/packages" |
+  awk -v sections=" $* " -v release="$(debian_release)" '{ sub(/#.*/, "") }
+    /^\[/ { skips = !index(sections, " " substr($1, 2, length($1) - 2) " "); next }
+    !skips && NF && !seen[$1]++ { print release == 12 ? $1 : $NF }' "$project_dir/tools/packages" |
     while read -r name; do
       if [ "$name" = nodejs ] && command -v node > /dev/null; then continue; fi
       [ "$(dpkg-query -W -f '${db:Status-Status}' "$name" 2> /dev/null)" = installed ] ||
@@ -47,7 +51,7 @@ missing_packages() {
 install_packages() {
   local missing
   command -v dpkg-query > /dev/null ||
-    fail "this script needs Debian 12; on other systems install the packages in tools/packages and use cmake"
+    fail "this script needs Debian 12 or 13; on other systems install the packages in tools/packages and use cmake"
   mapfile -t missing < <(missing_packages "$@")
   if [ "${#missing[@]}" -eq 0 ]; then return; fi
   say "installing ${#missing[@]} Debian packages of those in tools/packages"

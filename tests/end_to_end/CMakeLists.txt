@@ -29,7 +29,7 @@ target_link_libraries(count_syncs PRIVATE ${CMAKE_DL_LIBS})
 
 add_executable(make_workbook make_workbook.cpp)
 tallymesh_target(make_workbook)
-target_link_libraries(make_workbook PRIVATE tallymesh_text PkgConfig::xlsxwriter)
+target_link_libraries(make_workbook PRIVATE tallymesh_text xlsxwriter::xlsxwriter)
 
 add_executable(cut_power cut_power.cpp)
 tallymesh_target(cut_power)

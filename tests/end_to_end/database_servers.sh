@@ -3,7 +3,7 @@
 # ends with the test. With TALLYMESH_MYSQLD, that program of MySQL stands in for MariaDB. For programs that need TCP,
 # PGPORT and mysql_port add a port of loopback.
 
-postgres_bin=/usr/lib/postgresql/15/bin
+postgres_bin=$(pg_config --bindir)
 # Where the functions below connect, and as whom. To use something else once: `db_name=copy postgresql SQL`.
 # The user tally is a superuser in PostgreSQL. In MariaDB it has all rights to the database erp, and no others.
 postgresql_server=pg db_name='' db_user=''
@@ -26,13 +26,13 @@ start_postgresql() {
   local data=$scratch/$postgresql_server
   server_directory "$postgresql_server"
   if [ ! -e "$data/base" ]; then
-    expect 0 "${as_server[@]}" $postgres_bin/initdb -D "$data" -U tally -A trust -E UTF8 --no-sync
+    expect 0 "${as_server[@]}" "$postgres_bin/initdb" -D "$data" -U tally -A trust -E UTF8 --no-sync
     printf '%s\n' 'wal_level = logical' 'max_slot_wal_keep_size = 1GB' >> "$data/postgresql.conf"
   fi
-  "${as_server[@]}" $postgres_bin/postgres -D "$data" -k "$data" -h "${PGPORT:+127.0.0.1}" -F > "$data.log" 2>&1 &
+  "${as_server[@]}" "$postgres_bin/postgres" -D "$data" -k "$data" -h "${PGPORT:+127.0.0.1}" -F > "$data.log" 2>&1 &
   postgresql_pid=$!
   background+=($!)
-  within "$deadline_s" $postgres_bin/pg_isready -q -h "$data" -U tally -d postgres
+  within "$deadline_s" "$postgres_bin/pg_isready" -q -h "$data" -U tally -d postgres
 }
 stop_postgresql() {
   kill -INT "$postgresql_pid"
@@ -48,7 +48,7 @@ kill_postgresql() {
 }
 # DATABASE_script reads statements from its input; DATABASE SQL runs those given.
 postgresql_script() {
-  PGCLIENTENCODING=UTF8 $postgres_bin/psql -qXAt -v ON_ERROR_STOP=1 -h "$scratch/$postgresql_server" \
+  PGCLIENTENCODING=UTF8 "$postgres_bin/psql" -qXAt -v ON_ERROR_STOP=1 -h "$scratch/$postgresql_server" \
     -U "${db_user:-tally}" -d "${db_name:-postgres}" "$@"
 }
 postgresql() { postgresql_script -c "$1"; }

@@ -39,7 +39,7 @@ add_library(tallymesh_tables STATIC
 tallymesh_target(tallymesh_tables)
 target_link_libraries(tallymesh_tables
   PUBLIC tallymesh_common
-  PRIVATE PkgConfig::libzip PkgConfig::sodium PkgConfig::utf8proc PkgConfig::xlsxwriter Threads::Threads ZLIB::ZLIB)
+  PRIVATE PkgConfig::libzip PkgConfig::sodium PkgConfig::utf8proc xlsxwriter::xlsxwriter Threads::Threads ZLIB::ZLIB)
 
 # The organisations' own databases.
 add_library(tallymesh_database STATIC

@@ -24,7 +24,7 @@ pg_result checked(PGresult* raw) {
 }
 
 void create_cluster(workspace& space, const std::string& name, const std::string& more) {
-  space.require(postgres_programs() / "initdb", "postgresql-15");
+  space.require(postgres_programs() / "initdb", "postgresql");
   space.run({postgres_programs() / "initdb", "-D", name, "-U", "bench", "-A", "trust", "-E",
              "UTF8", "--locale=C", "--no-sync"});
   std::ofstream(space / name / "postgresql.conf", std::ios::app)
