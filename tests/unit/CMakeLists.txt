@@ -63,7 +63,7 @@ tallymesh_test(unit_sync LABEL unit SANITIZE LINK tallymesh_sync_machines
 tallymesh_test(unit_sync_debezium LABEL unit LINK tallymesh_sync_debezium
   SOURCES sync/sync_debezium_format.cpp sync/sync_debezium_merger.cpp)
 tallymesh_test(unit_sync_planning LABEL unit LINK tallymesh_sync_planning
-  SOURCES sync/sync_planner.cpp sync/sync_table_state.cpp)
+  SOURCES sync/sync_planner.cpp sync/sync_sql_fragment.cpp sync/sync_table_state.cpp)
 tallymesh_test(unit_gateway_xml LABEL unit SANITIZE SOURCES gateway/gateway_xml.cpp LINK tallymesh_xml)
 target_compile_definitions(unit_gateway_xml PRIVATE TALLYMESH_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 

@@ -116,7 +116,7 @@ result<bool> local_database::exists(std::string_view section, const sql_argument
 result<void> local_database::check_shape(const local_table& table) {
   const auto query =
       sql().fill("shape_of_table", {{"table_name", sql().quoted(table.name)},
-                                    {"table_literal", sql().quoted(table.sql_name)},
+                                    {"table_literal", sql().quoted(table.sql_name.text())},
                                     {"mark", sql().quoted(derived_name(table.name))}});
   TALLYMESH_TRY(auto present, first_column_of(*session_, query));
   auto expected = table.parts;
@@ -182,8 +182,8 @@ local_database::attempt(const std::function<result<void>()>& work) {
   return done ? std::nullopt : std::optional(done.error().context);
 }
 
-result<bool> local_database::can_evaluate(const std::string& table,
-                                          const std::string& condition) {
+result<bool> local_database::can_evaluate(const sql_fragment& table,
+                                          const sql_fragment& condition) {
   result<bool> found = false;
   TALLYMESH_CHECK(attempt([&]() -> result<void> {
     found = exists("has_matching_rows", {{"table", table}, {"condition", condition}});
@@ -200,7 +200,7 @@ result<sync_state> local_database::state() {
     if (table.columns.empty()) return sync_state();
     if (table.is_foreign) // R5.1: its owner could make us run anything
       return make_error(errc::bad_config,
-                        table.sql_name
+                        table.sql_name.text()
                             + " belongs to another user; connect as that user, or give "
                               "this one a schema of its own");
     has_state_ = true;

@@ -45,7 +45,7 @@ public:
   }
 
   /// Returns the number of rows that it has written.
-  result<std::uint64_t> run(const std::string& statement) {
+  result<std::uint64_t> run(const sql_fragment& statement) {
     return session_->execute(statement);
   }
   result<void> run_all(const statements& all);
@@ -88,7 +88,7 @@ public:
   result<std::optional<std::string>> attempt(const std::function<result<void>()>& work);
   /// Within a transaction. False if the condition has a value that its column cannot hold, such
   /// as a partner's key with a character that the encoding lacks. No row satisfies it then.
-  result<bool> can_evaluate(const std::string& table, const std::string& condition);
+  result<bool> can_evaluate(const sql_fragment& table, const sql_fragment& condition);
 
   // --- Our tables
 

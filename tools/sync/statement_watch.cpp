@@ -21,22 +21,23 @@ public:
 
   database::product kind() const override { return real_->kind(); }
 
-  result<std::uint64_t> execute(const std::string& sql, const row_visitor& visit) override {
+  result<std::uint64_t> execute(const database::sql_fragment& sql,
+                                const row_visitor& visit) override {
     const auto visit_without_waiting = [&](row found) {
       since_ = not_waiting;
       visit(found);
       since_ = clock::now();
     };
-    return awaiting(sql, [&] {
+    return awaiting(sql.beginning(), [&] {
       return real_->execute(sql, visit ? row_visitor(visit_without_waiting) : row_visitor());
     });
   }
-  result<void> execute_all(std::span<const std::string> all) override {
-    return awaiting(all.empty() ? std::string_view() : all.front(),
+  result<void> execute_all(std::span<const database::sql_fragment> all) override {
+    return awaiting(all.empty() ? std::string_view() : all.front().beginning(),
                     [&] { return real_->execute_all(all); });
   }
-  result<void> copy(const std::string& sql, std::string_view lines) override {
-    return awaiting(sql, [&] { return real_->copy(sql, lines); });
+  result<void> copy(const database::sql_fragment& sql, std::string_view lines) override {
+    return awaiting(sql.beginning(), [&] { return real_->copy(sql, lines); });
   }
 
   static std::optional<awaited_statement> longest() {
@@ -59,11 +60,10 @@ private:
   template <class Work>
   std::invoke_result_t<Work> awaiting(std::string_view sql, const Work& work) {
     constexpr std::size_t max_bytes = 60;
-    constexpr std::string_view before_values("('\n\0", 4);
     sql = sql.substr(0, max_bytes);
     {
       const std::lock_guard guard(lock_);
-      beginning_ = sql.substr(0, sql.find_first_of(before_values));
+      beginning_ = sql.substr(0, sql.find_first_of("('\n"));
     }
     since_ = clock::now();
     auto done = work();

@@ -93,7 +93,7 @@ result<catalog_snapshot> survey_catalog(const settings& file, local_database& lo
     TALLYMESH_TRY(catalog.own_tables[name], local.ours().describe_ours(name));
   }
   if (!file.reads_log() || file.kafka) return catalog;
-  std::vector<std::string> sql_names;
+  std::vector<sql_fragment> sql_names;
   for (const auto& [name, table] : catalog.application_tables)
     sql_names.push_back(table.sql_name);
   TALLYMESH_TRY(catalog.log,

@@ -47,6 +47,7 @@ add_library(tallymesh_database STATIC
   database/mariadb.cpp
   database/odbc.cpp
   database/postgresql.cpp
+  database/sql_fragment.cpp
   database/sqlite.cpp
 )
 tallymesh_target(tallymesh_database)

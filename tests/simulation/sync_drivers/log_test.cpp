@@ -243,11 +243,12 @@ private:
     for (const auto& origin :
          writer_.query("select origin_key from tally_held where " + is_in_circle))
       give_up_identity(std::stoi(origin.substr(origin.size() - 6), nullptr, 16));
-    for (const auto& [condition, choice] : {std::pair{is_in_circle, "'overwrite'"},
-                                            {"status in ('refused', 'paused')", "'retry'"}})
+    for (const auto& [condition, choice] :
+         {std::pair{is_in_circle, "overwrite"}, {"status in ('refused', 'paused')", "retry"}})
       BOOST_TEST_REQUIRE(
           writer_.administrator()
-              .execute("decide_held_rows", {{"condition", condition}, {"decision", choice}})
+              .execute("decide_held_rows", {{"condition", trusted_sql(condition)},
+                                            {"decision", text_literal(choice)}})
               .has_value());
   }
 

@@ -25,12 +25,12 @@ public:
 
   tally::database::product kind() const override { return tally::database::product::sqlite; }
 
-  result<std::uint64_t> execute(const std::string& sql, const row_visitor& visit) override {
+  result<std::uint64_t> execute(const sql_fragment& sql, const row_visitor& visit) override {
     const auto planned = real_ ? between_() : fault::request_lost;
     if (planned == fault::request_lost) return disconnect();
     auto done = real_->execute(sql, visit);
-    if (sql.starts_with("begin") || sql == "commit" || sql == "rollback")
-      set_in_transaction(done && sql.starts_with("begin"));
+    if (sql.beginning().starts_with("begin") || sql == "commit" || sql == "rollback")
+      set_in_transaction(done && sql.beginning().starts_with("begin"));
     return planned == fault::answer_lost ? disconnect() : done;
   }
 

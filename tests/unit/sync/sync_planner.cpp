@@ -56,7 +56,7 @@ struct database_with_table {
            && found.tables.empty();
   }
 
-  void share_column(const std::string& name, const std::string& type, column_kind kind) {
+  void share_column(const std::string& name, const sql_fragment& type, column_kind kind) {
     table.columns.push_back({name, type, kind});
     listed.columns.push_back(name);
   }
@@ -69,8 +69,8 @@ struct database_with_table {
     for (const auto& column : table.columns)
       state = transition(state, column_shared{column.name, column.name});
     for (const auto& event : std::initializer_list<table_event>{
-             registered{table_role::application, "c.t", table.sql_name, 1}, receiving_began{0},
-             catalog_recorded{catalog_of(table)}, load_queued{"c.t"}})
+             registered{table_role::application, "c.t", table.sql_name.text(), 1},
+             receiving_began{0}, catalog_recorded{catalog_of(table)}, load_queued{"c.t"}})
       state = transition(state, event);
   }
 };
@@ -165,7 +165,7 @@ BOOST_FIXTURE_TEST_CASE(a_boolean_column_holds_the_numbers_0_and_1, database_wit
 
 BOOST_AUTO_TEST_CASE(text_that_is_filled_in_is_not_searched_for_placeholders) {
   const auto all = sqlite_dialect()->script("drop_table", {{"table", "\"{tally_state};\nx\""}});
-  BOOST_TEST(all == statements{"drop table if exists \"{tally_state};\nx\""});
+  BOOST_TEST((all == statements{"drop table if exists \"{tally_state};\nx\""}));
 }
 
 } // namespace sync_planner_tests

@@ -22,9 +22,10 @@ mariadb_server::mariadb_server(workspace& space) {
 
 std::string mariadb_server::first_value(const std::string& sql) {
   std::optional<std::string> first;
-  value_of(session_->execute(sql, [&](tally::database::session::row found) {
-    if (!first) first = found.values.front().value_or("");
-  }));
+  value_of(session_->execute(tally::database::trusted_sql(sql),
+                             [&](tally::database::session::row found) {
+                               if (!first) first = found.values.front().value_or("");
+                             }));
   return first.value_or("");
 }
 

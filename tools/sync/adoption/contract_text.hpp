@@ -7,6 +7,7 @@
 #pragma once
 
 #include "contracts/model/contract.hpp"
+#include "tools/sync/dialects/catalog.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -39,7 +40,7 @@ struct table_draft {
   bool has_owner = false; ///< the first field of the key says who writes a row
   name_list comments{};
   std::vector<reference_draft> references{}; ///< in place of those in `sql`
-  std::string source{}; ///< the SQL name of the local table, if it is known
+  sql_fragment source{}; ///< the SQL name of the local table, if it is known
 
   /// Null if there is none.
   field_draft* find(std::string_view field);

@@ -26,7 +26,8 @@ sql_arguments arguments_of(const dialect& sql, const generator& subject) {
   if (subject.sequence.empty())
     return {{"table", subject.binding->table.sql_name},
             {"table_name", sql.quoted(subject.binding->table.name)}};
-  return {{"sequence", subject.sequence}, {"sequence_literal", sql.quoted(subject.sequence)}};
+  return {{"sequence", subject.sequence},
+          {"sequence_literal", sql.quoted(subject.sequence.text())}};
 }
 
 result<generator_state> read_generator(local_database& local, const generator& subject) {
@@ -51,7 +52,7 @@ result<std::vector<generator>> free_sequences(local_database& local) {
   if (local.sql().fill("free_sequences").empty()) return found;
   TALLYMESH_TRY(const auto rows, local.select("free_sequences"));
   for (const auto& row : rows)
-    found.push_back({"sequence " + row["name"], row["sql_name"]});
+    found.push_back({"sequence " + row["name"], trusted_sql(row["sql_name"])});
   return found;
 }
 
@@ -89,7 +90,7 @@ result<void> move_past(local_database& local, const generator& target, std::int6
                                          + ", which would nearly use it up here. If that is "
                                            "right, move it there yourself");
   auto arguments = arguments_of(local.sql(), target);
-  arguments.emplace_back("key", std::to_string(key));
+  arguments.emplace_back("key", sql_number(key));
   // A sequence is moved even if it seems to be ahead. MariaDB shows only the end of its cache,
   // so it can be behind unnoticed.
   if (!target.sequence.empty()) return local.execute("move_sequence", arguments);

@@ -9,8 +9,8 @@
 namespace tallymesh::tally::sync {
 
 struct generator {
-  std::string name;     ///< the same in all databases: "column orders.id" or "sequence numbers"
-  std::string sequence; ///< its SQL name; empty if the table counts by itself
+  std::string name; ///< the same in all databases: "column orders.id" or "sequence numbers"
+  sql_fragment sequence;                  ///< empty if the table counts by itself
   const table_binding* binding = nullptr; ///< null if it is no column's default
   const local_column* column = nullptr;
 };

@@ -397,7 +397,7 @@ result<std::optional<contracts::field>> chosen_type(const std::string& table,
                                              + column.failed_precondition
                                              + ". To leave it out, add --except " + name);
   std::optional<contracts::field> type;
-  for (const auto& subject : {name, why.empty() ? name : column.base_type}) {
+  for (const auto& subject : {name, why.empty() ? name : column.base_type.text()}) {
     if (!type && choices.as_text.has(subject)) type = field_for({}, {});
     for (const auto& choice : choices.types.all())
       if (!type && choice.starts_with(subject + "=") && choices.types.has(choice)) {
@@ -488,8 +488,8 @@ result<field_draft*> add_field(table_draft& table, const local_table& present,
   if (comment.empty() && type.kind == field_kind::text && column.kind != column_kind::text
       && column.kind != column_kind::padded_text
       && (column.kind != column_kind::dynamic
-          || (column.type != "text" && column.type.find("char") == column.type.npos)))
-    comment = column.type;
+          || (column.type != "text" && column.type.text().find("char") == std::string::npos)))
+    comment = column.type.text();
   return &table.fields.emplace_back(
       field_draft{.type = std::move(type), .comment = std::move(comment)});
 }
@@ -544,7 +544,7 @@ std::string private_content_of(const local_column& column) {
       {"token", "secrets"},         {"session_data", "secrets"},  {"birth", "dates of birth"},
       {"生日", "dates of birth"}};
   const auto name = to_lower(column.name);
-  if (column.kind == column_kind::boolean || column.type.starts_with("tinyint")
+  if (column.kind == column_kind::boolean || column.type.text().starts_with("tinyint")
       || name.ends_with("_id") || name.ends_with("_at"))
     return {};
   for (const auto& [word, content] : words)

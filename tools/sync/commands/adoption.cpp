@@ -36,14 +36,14 @@ struct findings {
 void print_findings(const plan& planned, findings found, const invocation& args) {
   append(found.notes, planned.notes);
   append(found.notes, planned.inexact_columns);
-  const std::vector<std::string> grants(planned.grants.begin(), planned.grants.end());
+  const auto grants = texts_of({planned.grants.begin(), planned.grants.end()});
   if (args.json())
     return print_json(json::object{{"tables", planned.tables.size()},
                                    {"notes", json_list(found.notes)},
                                    {"effects", json_list(found.effects)},
                                    {"decisions", json_list(found.decisions)},
                                    {"grants", json_list(grants)},
-                                   {"statements", json_list(found.remedies)},
+                                   {"statements", json_list(texts_of(found.remedies))},
                                    {"written", json_list(found.written)}});
   std::vector<column> columns{{"database"}, {""}, {"chain"}, {"key"}, {"columns", true}};
   if (!found.rows.empty()) columns.push_back({"rows", true});

@@ -96,7 +96,7 @@ struct rehearsal {
     TALLYMESH_CHECK(made.account.prepare(administrator, {}, made.both.chain));
     TALLYMESH_TRY(made.obstacles, plan_with_triggers(file, made.both, options.allows_triggers));
     for (const auto& grant : made.both.planned.grants)
-      made.obstacles.push_back("an administrator of the database must run: " + grant);
+      made.obstacles.push_back("an administrator of the database must run: " + grant.text());
     return made;
   }
 

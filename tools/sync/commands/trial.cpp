@@ -53,7 +53,8 @@ private:
   result<bool> lets_application_write() {
     if (!plan_.reads_log()) return true;
     const auto body = sql_.fill("try_deletes", {{"slot", sql_.quoted(plan_.log.slot)}});
-    const auto done = local_.execute("try_application_writes", {{"body", sql_.quoted(body)}});
+    const auto done =
+        local_.execute("try_application_writes", {{"body", sql_.quoted(body.text())}});
     if (done) return true;
     if (done.error().code == errc::overloaded) return done.error();
     plan_.problems.push_back(

@@ -94,7 +94,7 @@ private:
     out_.format = format;
     out_.digits = digits;
     out_.described.kind = kind;
-    out_.described.type = out_.described.base_type = type;
+    out_.described.type = out_.described.base_type = trusted_sql(type);
   }
   void refuse(std::string why) {
     out_.format = encoding::unsupported;
@@ -456,7 +456,7 @@ cell cell_of(const event_column& column, const json::value& content, std::string
                        number_at(content, "scale", INT64_MAX));
   }
   return found ? std::move(*found)
-               : unreadable("it is no value of the type " + column.described.type);
+               : unreadable("it is no value of the type " + column.described.type.text());
 }
 
 std::string interval_text(std::string_view iso) {

@@ -133,11 +133,8 @@ void read_marker(const json::value& payload, event& out) {
 
 } // namespace
 
-std::string quoted_name(std::string_view name, char quote) {
-  std::string quoted(1, quote);
-  for (const char c : name)
-    quoted.append(c == quote ? 2 : 1, c);
-  return quoted + quote;
+sql_fragment quoted_name(std::string_view name, char quote) {
+  return quote == '`' ? database::backtick_identifier(name) : identifier(name);
 }
 
 std::uint64_t short_digest(std::string_view text) {

@@ -13,7 +13,7 @@ struct table_description {
   database_family family = database_family::untested;
   std::string server;     ///< the connector's topic.prefix
   std::string collection; ///< as transaction markers name it: "public.orders"
-  std::string sql_name;   ///< quoted for its database
+  sql_fragment sql_name;  ///< quoted for its database
   std::vector<event_column> columns{};
   std::string name{};     ///< without its schema
   std::string producer{}; ///< for people
@@ -22,7 +22,7 @@ struct table_description {
   bool is_untested() const { return family == database_family::untested; }
 };
 
-std::string quoted_name(std::string_view name, char quote);
+sql_fragment quoted_name(std::string_view name, char quote);
 
 /// MySQL's GTID. A transaction keeps it on all servers, unlike its place in the binary log.
 struct global_id {

@@ -11,7 +11,7 @@ constexpr std::size_t max_joins = 300; // each statement on the root opens them 
 
 struct route {
   cascade_path path;
-  std::vector<std::string> tables{}, indexed_tables{}, conditions{};
+  std::vector<sql_fragment> tables{}, indexed_tables{}, conditions{};
   std::vector<const capture*> updated{};
 };
 
@@ -30,11 +30,12 @@ std::optional<route> follow_foreign_key(const route& from, const foreign_key& ke
     return std::nullopt;
   auto next = from;
   auto& path = next.path = {&child,
-                            "tally_" + std::to_string(from.tables.size() + 1),
+                            "tally_" + sql_number(from.tables.size() + 1),
                             {},
                             {},
                             parent.deletes && action == cascade};
-  std::vector<std::string> changes, columns;
+  std::vector<sql_fragment> changes;
+  std::vector<std::string> columns;
   for (const auto& part : key.parts) {
     columns.push_back(part.child);
     const auto old = parent.alias + "." + identifier(part.parent);
@@ -64,7 +65,7 @@ std::optional<route> follow_foreign_key(const route& from, const foreign_key& ke
 
 } // namespace
 
-std::string index_hint(const local_table& table, const std::vector<std::string>& columns) {
+sql_fragment index_hint(const local_table& table, const std::vector<std::string>& columns) {
   // Whether it finds one row, and how many of the columns it can use.
   const auto rank = [&](const local_index& index) {
     const auto rest = std::ranges::find_if(index.columns, [&](const auto& name) {

@@ -15,12 +15,12 @@ namespace tallymesh::tally::sync {
 /// One way along foreign keys from the row "old", to the rows named `alias`.
 struct cascade_path {
   const capture* reached = nullptr;
-  std::string alias;
-  std::string source;         ///< the rest of a SELECT
-  std::string indexed_source; ///< the same, with the index to be used for each table
+  sql_fragment alias;
+  sql_fragment source;         ///< the rest of a SELECT
+  sql_fragment indexed_source; ///< the same, with the index to be used for each table
   bool deletes = false;
   /// By column, "null" or a column of the row "new".
-  std::map<std::string, std::string> assigned{};
+  std::map<std::string, sql_fragment> assigned{};
   /// Its effect is not known, or cannot be captured, or there are too many ways. None goes on
   /// from it.
   bool is_incomplete = false;
@@ -28,7 +28,7 @@ struct cascade_path {
 
 /// " force index (…)" for a search by these columns; empty if no index serves it. A locking
 /// read locks all that it scans, and in a small table the server would rather scan all rows.
-std::string index_hint(const local_table& table, const std::vector<std::string>& columns);
+sql_fragment index_hint(const local_table& table, const std::vector<std::string>& columns);
 
 /// The shorter ones first.
 std::vector<cascade_path> cascade_paths(const capture& root, bool is_delete);

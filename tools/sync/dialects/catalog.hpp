@@ -1,5 +1,8 @@
-// What a database's catalog says about its tables. Value types; any thread.
+// What a database's catalog says about its tables. Members that can become part of a statement
+// are fragments; all other names are plain texts. Value types; any thread.
 #pragma once
+
+#include "tools/tables/database/sql_fragment.hpp"
 
 #include <cstdint>
 #include <map>
@@ -8,6 +11,8 @@
 #include <vector>
 
 namespace tallymesh::tally::sync {
+
+using database::sql_fragment;
 
 enum class column_kind {
   other, ///< travels as the text that the database writes for it
@@ -33,7 +38,7 @@ struct key_generator {
 
 struct local_column {
   std::string name;
-  std::string type{}; ///< as the catalog writes it
+  sql_fragment type{}; ///< as the catalog writes it
   column_kind kind = column_kind::other;
   std::string comment{};
   bool is_key = false, is_generated = false;
@@ -41,15 +46,15 @@ struct local_column {
   bool is_nullable = true;
   bool is_unique = false;      ///< some unique index depends on it
   bool updates_itself = false; ///< ON UPDATE CURRENT_TIMESTAMP
-  std::string equals = "=";    ///< its operator
+  sql_fragment equals = "=";   ///< its operator
   std::string position{};      ///< changes if the column is dropped and added again, or altered
-  std::string charset{};       ///< in MariaDB and MySQL
-  std::string collation{};     ///< in MariaDB and MySQL
-  std::string base_type{};     ///< `type`, or that of its domain
+  sql_fragment charset{};      ///< in MariaDB and MySQL
+  sql_fragment collation{};    ///< in MariaDB and MySQL
+  sql_fragment base_type{};    ///< `type`, or that of its domain
   std::vector<std::string> choices{}; ///< of an enum
-  std::string default_sql{};
+  sql_fragment default_sql{};
   bool is_serial = false;            ///< the database numbers new rows
-  std::string sequence{};            ///< in PostgreSQL: the SQL name of the one that does it
+  sql_fragment sequence{};           ///< in PostgreSQL: the SQL name of the one that does it
   std::string identity{};            ///< in PostgreSQL: it stays when the column is renamed
   bool is_always_numbered = false;   ///< in PostgreSQL: an UPDATE cannot set it
   key_generator generator{};         ///< only read for a plan
@@ -58,7 +63,7 @@ struct local_column {
       inexactness{}; ///< why the events of its producer may have other values than the table
 
   bool can_be_long() const {
-    if (kind == column_kind::dynamic) return type.find("int") == type.npos;
+    if (kind == column_kind::dynamic) return type.text().find("int") == std::string::npos;
     return kind <= column_kind::padded_text || kind == column_kind::bytes;
   }
 };
@@ -92,14 +97,14 @@ struct application_trigger {
 /// A unique or exclusion constraint that PostgreSQL does not check for a replica.
 struct deferred_constraint {
   std::string name;
-  std::string values;    ///< a SELECT list
-  std::string conflict;  ///< holds for a row that conflicts with these values, named "written"
-  std::string predicate; ///< selects the rows that it applies to
+  sql_fragment values;    ///< a SELECT list
+  sql_fragment conflict;  ///< holds for a row that conflicts with these values, named "written"
+  sql_fragment predicate; ///< selects the rows that it applies to
 };
 
 struct local_table {
   std::string name;                                    ///< as in the file
-  std::string sql_name{};                              ///< quoted, and with its schema
+  sql_fragment sql_name{};                             ///< quoted, and with its schema
   std::vector<local_column> columns{};                 ///< empty if there is no such table
   std::vector<std::string> key{};                      ///< the columns of its primary key
   std::vector<std::vector<std::string>> unique_keys{}; ///< of whole columns, in all rows
@@ -111,11 +116,11 @@ struct local_table {
   std::vector<deferred_constraint> deferred_constraints{};
   /// In SQLite, conditions for a row "tally_row" that "new" conflicts with, one for each unique
   /// index.
-  std::vector<std::string> conflicts{};
+  std::vector<sql_fragment> conflicts{};
   /// Of other users. They would run with our rights when we read or write the table.
   std::vector<std::string> foreign_functions{};
-  std::string owner{}; ///< quoted
-  std::string
+  sql_fragment owner{}; ///< quoted
+  sql_fragment
       conflict_clause{}; ///< follows INSERT and UPDATE, so that they replace no other row
   bool has_mark =
       false; ///< a constraint named derived_name(name) shows that we have created it
@@ -132,11 +137,11 @@ struct local_table {
   bool is_empty = false;       ///< only set where TRUNCATE fires no trigger
   bool is_foreign = false;     ///< it belongs to a user whom we have no reason to trust
   /// Statements that give us the rights; empty if we have them.
-  std::string read_grant{}, write_grant{};
+  sql_fragment read_grant{}, write_grant{};
 
   std::string comment{};
   std::vector<local_index> all_indexes{};
-  std::string missing_schema{};            ///< quoted; it must be created before the table
+  sql_fragment missing_schema{};           ///< quoted; it must be created before the table
   std::vector<std::string> write_guards{}; ///< our triggers that make it read-only (R9.1)
 
   const local_column* find(std::string_view column) const;
@@ -148,20 +153,20 @@ struct foreign_key {
   enum class action { none, cascade, set_null, other };
   struct part {
     std::string child, parent; ///< columns
-    std::string equals = "=";  ///< with the parent's on its left
+    sql_fragment equals = "="; ///< with the parent's on its left
     bool is_cleared = true;    ///< by ON DELETE SET NULL
   };
 
   std::string name;
-  std::string child, parent;             ///< SQL names; each can be a partition
-  std::string child_table, parent_table; ///< the SQL names of the whole tables
-  std::string child_name;                ///< for dialect::describe
+  sql_fragment child, parent;             ///< SQL names; each can be a partition
+  sql_fragment child_table, parent_table; ///< the SQL names of the whole tables
+  std::string child_name;                 ///< for dialect::describe
   std::vector<part> parts{};
   action on_delete = action::none, on_update = action::none;
   bool is_deferrable = false;
   bool matches_full = false; ///< some but not all of its columns must not be NULL
   /// Statements that give us the rights; empty if we have them.
-  std::string read_child_grant{}, read_parent_grant{}, lock_parent_grant{};
+  sql_fragment read_child_grant{}, read_parent_grant{}, lock_parent_grant{};
 
   bool acts() const { return on_delete != action::none || on_update != action::none; }
 };
@@ -180,8 +185,8 @@ struct log_catalog {
   struct publication {
     std::string version{};
     bool may_alter = false;
-    bool is_intact = false;                      ///< as we would create it
-    std::map<std::string, std::string> tables{}; ///< by SQL name, a version of its membership
+    bool is_intact = false;                       ///< as we would create it
+    std::map<sql_fragment, std::string> tables{}; ///< by SQL name, a version of its membership
   };
 
   std::string wal_level{}, encoding{};
@@ -192,17 +197,17 @@ struct log_catalog {
   bool has_messages = false;         ///< pgoutput can send logical messages
   bool publishes_generated_columns = false;
   bool may_replicate = false, may_create = false;
-  std::map<std::string, table> tables{};             ///< by SQL name
+  std::map<sql_fragment, table> tables{};            ///< by SQL name
   std::map<std::string, publication> publications{}; ///< ours
 };
 
 /// What the user of the session can do.
 struct session_rights {
   bool may_act_as_replica = false, is_superuser = false;
-  std::string replica_grant{};       ///< empty if no statement can allow it
+  sql_fragment replica_grant{};      ///< empty if no statement can allow it
   std::string failed_precondition{}; ///< why it cannot write to the application's tables safely
   std::string hidden_constraints{};  ///< why it can neither capture nor write safely
-  std::string transactions_grant{};  ///< without it, triggers know only the ends of statements
+  sql_fragment transactions_grant{}; ///< without it, triggers know only the ends of statements
   std::string limitation{};          ///< what it cannot see, and how to allow it
   std::string untested_server{};     ///< a note, unless our tests run with this version
 };

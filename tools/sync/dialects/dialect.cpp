@@ -5,20 +5,6 @@
 
 namespace tallymesh::tally::sync {
 
-static std::string in_doubled(char quote, std::string_view content) {
-  std::string out(1, quote);
-  out.reserve(content.size() + 2);
-  for (auto at = content.find(quote); at != content.npos; at = content.find(quote)) {
-    out.append(content.substr(0, at + 1)) += quote;
-    content.remove_prefix(at + 1);
-  }
-  out.append(content) += quote;
-  std::erase(out, '\0'); // SQL cannot have it, and it would be taken for a bound value
-  return out;
-}
-
-std::string identifier(std::string_view name) { return in_doubled('"', name); }
-
 std::string derived_name(std::string_view content) {
   return "tally_" + hash(digest_kind::record, as_bytes(content)).short_hex();
 }
@@ -77,7 +63,7 @@ std::string note_if_untested(const std::string& product, const std::string& vers
 dialect::dialect(std::string_view folder, database_traits properties)
     : sql_library(folder), traits(properties) {
   for (const auto& name : service_tables)
-    define(name, name);
+    define(name, bare_identifier(name));
 }
 
 result<std::vector<std::string>> dialect::tables(database::session& session) const {
@@ -92,10 +78,8 @@ statements dialect::atomically(const statements& work) const {
   return all;
 }
 
-std::string dialect::table(std::string_view name) const { return identifier(name); }
-std::string dialect::quoted(std::string_view content) const {
-  return in_doubled('\'', content);
-}
+sql_fragment dialect::table(std::string_view name) const { return identifier(name); }
+sql_fragment dialect::quoted(std::string_view content) const { return text_literal(content); }
 
 std::string dialect::portable(std::string_view content) const {
   if (!has_narrow_encoding) return valid_utf8(content);
@@ -121,7 +105,7 @@ std::string dialect::portable(std::string_view content) const {
   return ascii;
 }
 
-std::string dialect::index_part(const local_column& column) const {
+sql_fragment dialect::index_part(const local_column& column) const {
   return identifier(column.name);
 }
 
@@ -136,20 +120,22 @@ statements dialect::for_application(const statements& work) const {
   return all;
 }
 
-std::string dialect::with_literals(std::string_view statement) const {
-  return database::with_placeholders(statement, [&](database::parameter value) {
-    return value.is_bytes ? fill("bytes_literal", {{"digits", to_hex(as_bytes(value.content))}})
+sql_fragment dialect::with_literals(const sql_fragment& statement) const {
+  return statement.with_placeholders([&](database::parameter value) {
+    return value.is_bytes ? fill("bytes_literal",
+                                 {{"digits", text_literal(to_hex(as_bytes(value.content)))}})
                           : quoted(value.content);
   });
 }
 
-std::string dialect::parameter(const database::cell& value) const {
+sql_fragment dialect::parameter(const database::cell& value) const {
   switch (value.type) {
   case database::cell_type::null:
     return "null";
   case database::cell_type::number:
+    return sql_number(value.text);
   case database::cell_type::boolean:
-    return value.text;
+    return sql_boolean(value.text == "true");
   case database::cell_type::bytes:
     return database::bound_bytes(as_text(from_hex(value.text).value()));
   case database::cell_type::untyped:
@@ -159,8 +145,8 @@ std::string dialect::parameter(const database::cell& value) const {
   }
 }
 
-std::string dialect::on_duplicate(std::span<const std::string> key,
-                                  std::span<const std::string> others) const {
+sql_fragment dialect::on_duplicate(std::span<const std::string> key,
+                                   std::span<const std::string> others) const {
   const auto start = " on conflict (" + join(key, identifier) + ") do ";
   if (others.empty()) return start + "nothing";
   return start + "update set " + join(others, [](const std::string& name) {
@@ -168,16 +154,16 @@ std::string dialect::on_duplicate(std::span<const std::string> key,
          });
 }
 
-result<void> dialect::load(database::session& session, const std::string& into,
+result<void> dialect::load(database::session& session, const sql_fragment& into,
                            std::span<const cell_row> rows) const {
   return insert(session, into, rows);
 }
 
-std::string dialect::has_number(std::span<const std::uint64_t> numbers) const {
+sql_fragment dialect::has_number(std::span<const std::uint64_t> numbers) const {
   return fill("has_numbers", {{"numbers", number_list(numbers)}});
 }
 
-std::string dialect::is_any_of(const local_column& column, const cell_row& values) const {
+sql_fragment dialect::is_any_of(const local_column& column, const cell_row& values) const {
   return identifier(column.name) + " in ("
          + join(values, [&](const database::cell& value) { return parameter(value); }) + ")";
 }
@@ -189,28 +175,36 @@ result<void> dialect::update_entries(database::session& session,
                 on_duplicate(columns.first(1), columns.subspan(1)));
 }
 
-statements dialect::upsert(const std::string& sql_name, std::span<const std::string> columns,
+statements dialect::upsert(const sql_fragment& sql_name, std::span<const std::string> columns,
                            std::size_t key_columns, std::span<const cell_row> rows) const {
   return inserts(sql_name + " (" + join(columns, identifier) + ")", rows,
                  on_duplicate(columns.first(key_columns), columns.subspan(key_columns)));
 }
 
-statements dialect::inserts(const std::string& into, std::span<const cell_row> rows,
-                            const std::string& ending) const {
+statements dialect::inserts(const sql_fragment& into, std::span<const cell_row> rows,
+                            const sql_fragment& ending) const {
   constexpr std::size_t usual_statement_bytes = 256 * 1024;
   statements all;
   while (!rows.empty()) {
     auto& sql = all.emplace_back("insert into " + into + " values ");
-    for (; !rows.empty() && sql.size() < usual_statement_bytes; rows = rows.subspan(1))
-      sql += "(" + join(rows.front(), [&](const auto& cell) { return parameter(cell); }) + "),";
-    sql.pop_back();
+    for (;;) {
+      sql += "(";
+      for (const auto& cell : rows.front()) {
+        if (&cell != rows.front().data()) sql += ", ";
+        sql += parameter(cell);
+      }
+      sql += ")";
+      rows = rows.subspan(1);
+      if (rows.empty() || sql.size() + 1 >= usual_statement_bytes) break;
+      sql += ",";
+    }
     sql += ending;
   }
   return all;
 }
 
-result<void> dialect::insert(database::session& session, const std::string& into,
-                             std::span<const cell_row> rows, const std::string& ending) const {
+result<void> dialect::insert(database::session& session, const sql_fragment& into,
+                             std::span<const cell_row> rows, const sql_fragment& ending) const {
   for (const auto& statement : inserts(into, rows, ending)) {
     TALLYMESH_CHECK(session.execute(statement));
   }

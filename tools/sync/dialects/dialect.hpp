@@ -2,10 +2,10 @@
 // triggers. The SQL itself is in ../sql. Only the functions that read the catalog take a
 // session; all others are pure. Any thread.
 //
-// Statements are built as text, so each piece must go through the right function: `identifier`
-// for a name, `text` or `parameter` for data, and `quoted` for a constant in a definition. Data
-// can come from a partner. It is marked within the text, and the session binds it as a
-// parameter, so the server never parses it.
+// Statements are made of `sql_fragment`s, which a plain text becomes only through the right
+// function: `identifier` for a name, `text` or `parameter` for data, and `quoted` for a
+// constant in a definition. Data can come from a partner. The session binds it as a parameter,
+// so the server never parses it.
 #pragma once
 
 #include "contracts/model/contract.hpp"
@@ -41,7 +41,7 @@ struct serial_plan {
   std::string failed_precondition{};
   statements set_up{};
   bool needs_administrator = false; ///< for `set_up`
-  std::string grant{};              ///< for dialect::pass_key; empty if we have the right
+  sql_fragment grant{};             ///< for dialect::pass_key; empty if we have the right
 };
 
 struct trigger_set {
@@ -90,25 +90,25 @@ public:
   // --- Values
 
   /// The SQL name of a table that we create. In PostgreSQL, `name` can have a schema.
-  virtual std::string table(std::string_view name) const;
+  virtual sql_fragment table(std::string_view name) const;
   /// A literal, for definitions and for names. Data is bound instead.
-  virtual std::string quoted(std::string_view content) const;
+  virtual sql_fragment quoted(std::string_view content) const;
   /// Escapes the characters that the database cannot hold.
   virtual std::string storable(std::string_view content) const { return std::string(content); }
   /// For JSON or a message in our tables, which can have values of a partner. Writes as \u
   /// escapes what the encoding of the database may lack.
   std::string portable(std::string_view content) const;
   /// A parameter (database::bound_text) with the storable form of this text.
-  std::string text(std::string_view content) const {
+  sql_fragment text(std::string_view content) const {
     return database::bound_text(storable(content));
   }
   /// A parameter, or NULL, or digits. An untyped cell is not made storable.
-  std::string parameter(const database::cell& value) const;
+  sql_fragment parameter(const database::cell& value) const;
   /// For a script, which cannot have parameters.
-  std::string with_literals(std::string_view statement) const;
+  sql_fragment with_literals(const sql_fragment& statement) const;
   /// "('a', 'b')"; there must be at least one.
-  std::string text_list(const auto& texts) const;
-  std::string key_list(const auto& keys) const;
+  sql_fragment text_list(const auto& texts) const;
+  sql_fragment key_list(const auto& keys) const;
   /// Undoes `storable` in a JSON text.
   virtual std::string restored(std::string_view json) const { return std::string(json); }
   /// The same in a plain text.
@@ -117,47 +117,47 @@ public:
   }
   /// An expression for a JSON object with these columns of `row`, which is a table's alias,
   /// "new" or "old". Numbers keep all their digits.
-  virtual std::string row_json(const capture& source, const std::string& row) const = 0;
+  virtual sql_fragment row_json(const capture& source, const sql_fragment& row) const = 0;
   /// An expression for a value of any type, from which `parameter` makes the same value again:
   /// NULL, or t (text), n (number) or x (hexadecimal) followed by the value; "!" if it is too
   /// large.
-  virtual std::string tagged_value(const local_column& column) const = 0;
+  virtual sql_fragment tagged_value(const local_column& column) const = 0;
   /// An expression that sorts a column of `row` about as the chain does. Empty if there is
   /// none, or if tables are stored in the order of their keys.
-  virtual std::string sort_key(const local_column&, const std::string& /*row*/) const {
+  virtual sql_fragment sort_key(const local_column&, const sql_fragment& /*row*/) const {
     return {};
   }
 
   // --- Rows
 
   /// The end of an INSERT that replaces the other columns of rows with the same `key`.
-  virtual std::string on_duplicate(std::span<const std::string> key,
-                                   std::span<const std::string> others) const;
+  virtual sql_fragment on_duplicate(std::span<const std::string> key,
+                                    std::span<const std::string> others) const;
   /// Inserts rows, or replaces the given columns. The first `key_columns` are the primary key.
-  statements upsert(const std::string& sql_name, std::span<const std::string> columns,
+  statements upsert(const sql_fragment& sql_name, std::span<const std::string> columns,
                     std::size_t key_columns, std::span<const cell_row> rows) const;
   /// Inserts many rows in the fastest way.
-  virtual result<void> load(database::session& session, const std::string& into,
+  virtual result<void> load(database::session& session, const sql_fragment& into,
                             std::span<const cell_row> rows) const;
   /// `into`: "table (a, b)". Statements have a bounded size.
-  statements inserts(const std::string& into, std::span<const cell_row> rows,
-                     const std::string& ending = {}) const;
-  result<void> insert(database::session& session, const std::string& into,
-                      std::span<const cell_row> rows, const std::string& ending = {}) const;
+  statements inserts(const sql_fragment& into, std::span<const cell_row> rows,
+                     const sql_fragment& ending = {}) const;
+  result<void> insert(database::session& session, const sql_fragment& into,
+                      std::span<const cell_row> rows, const sql_fragment& ending = {}) const;
   /// A condition: the column has one of these integers or texts. There is at least one.
-  virtual std::string is_any_of(const local_column& column, const cell_row& values) const;
+  virtual sql_fragment is_any_of(const local_column& column, const cell_row& values) const;
   /// Whether `rows_as_table` can have it.
   virtual bool fits_in_array(const local_column&) const { return false; }
   /// For FROM: a table `tally_new` with these rows, and with the names and types that these
   /// columns have in `of_table`. Each column is one parameter.
-  virtual std::string rows_as_table(const local_table& /*of_table*/,
-                                    std::span<const local_column* const>,
-                                    std::span<const cell_row>) const {
+  virtual sql_fragment rows_as_table(const local_table& /*of_table*/,
+                                     std::span<const local_column* const>,
+                                     std::span<const cell_row>) const {
     return {};
   }
   /// A condition for exactly these entries of the outbox. There is at least one, and none
   /// twice.
-  virtual std::string has_number(std::span<const std::uint64_t> numbers) const;
+  virtual sql_fragment has_number(std::span<const std::uint64_t> numbers) const;
   /// Sets columns of entries that exist. The first column is `number`.
   virtual result<void> update_entries(database::session& session,
                                       std::span<const std::string> columns,
@@ -185,7 +185,7 @@ public:
   virtual result<database_identity> identity(database::session& session) const = 0;
   /// `tables`: SQL names.
   virtual result<log_catalog> describe_log(database::session&, const std::string& /*slot*/,
-                                           const std::vector<std::string>& /*tables*/) const {
+                                           const std::vector<sql_fragment>& /*tables*/) const {
     return log_catalog();
   }
 
@@ -195,10 +195,10 @@ public:
   virtual local_column column_for(const contracts::table& declared,
                                   const contracts::field& field) const = 0;
   /// For CREATE TABLE and ADD COLUMN.
-  virtual std::string definition(const local_column& column) const = 0;
-  virtual std::string index_part(const local_column& column) const;
-  virtual std::string drop_index(const local_table& on_table,
-                                 const std::string& name) const = 0;
+  virtual sql_fragment definition(const local_column& column) const = 0;
+  virtual sql_fragment index_part(const local_column& column) const;
+  virtual sql_fragment drop_index(const local_table& on_table,
+                                  const std::string& name) const = 0;
 
   /// Before our tables are created, and afterwards.
   virtual statements before_service_tables() const { return {}; }
@@ -226,8 +226,8 @@ public:
     return statements();
   }
   /// A statement as an administrator's script has it, with its end.
-  virtual std::string in_script(const std::string& statement) const {
-    return statement + ";\n";
+  virtual std::string in_script(const sql_fragment& statement) const {
+    return statement.text() + ";\n";
   }
   /// Whether the database's client program reads this name in a script as the server does.
   virtual bool is_safe_in_script(std::string_view name) const;
@@ -270,8 +270,6 @@ std::vector<std::string> quoted_texts(std::string_view sql);
 /// `rule`: such as "SET NULL".
 foreign_key::action action_named(std::string_view rule);
 
-/// "name"
-std::string identifier(std::string_view name);
 /// "tally_" and twelve digits that depend on `content`.
 std::string derived_name(std::string_view content);
 /// Whether it begins like one. The application can have other names that begin with tally_.
@@ -283,27 +281,38 @@ std::string trigger_name(const std::string& table, std::string_view definition);
 /// The start of the names in local_table::write_guards.
 std::string write_guard_name(const std::string& table);
 
+/// A fragment if `text_of` returns fragments, and otherwise a string.
+template <class Items, class TextOf>
+using join_result = std::conditional_t<
+    std::is_same_v<std::remove_cvref_t<std::invoke_result_t<
+                       const TextOf&, decltype(*std::begin(std::declval<const Items&>()))>>,
+                   sql_fragment>,
+    sql_fragment, std::string>;
+
 /// The results of `text_of` for all items, with a separator between them.
-std::string join(const auto& items, const auto& text_of, std::string_view separator = ", ") {
-  std::string all;
+template <class Items, class TextOf>
+join_result<Items, TextOf> join(const Items& items, const TextOf& text_of,
+                                const join_result<Items, TextOf>& separator = ", ") {
+  join_result<Items, TextOf> all;
   bool is_first = true;
-  for (const auto& item : items)
-    all.append(std::exchange(is_first, false) ? "" : separator)
-        .append(std::invoke(text_of, item));
+  for (const auto& item : items) {
+    if (!std::exchange(is_first, false)) all += separator;
+    all += std::invoke(text_of, item);
+  }
   return all;
 }
 
 /// "(1, 2)"
-std::string number_list(const auto& numbers) {
-  return "(" + join(numbers, [](std::uint64_t number) { return std::to_string(number); }) + ")";
+sql_fragment number_list(const auto& numbers) {
+  return "(" + join(numbers, [](std::uint64_t number) { return sql_number(number); }) + ")";
 }
 /// "'pending'"
-std::string constant(auto enumerator) { return "'" + name_of(enumerator) + "'"; }
+sql_fragment constant(auto enumerator) { return text_literal(name_of(enumerator)); }
 
-std::string dialect::text_list(const auto& texts) const {
+sql_fragment dialect::text_list(const auto& texts) const {
   return "(" + join(texts, [&](const auto& item) { return text(item); }) + ")";
 }
-std::string dialect::key_list(const auto& keys) const {
+sql_fragment dialect::key_list(const auto& keys) const {
   return "(" + join(keys, [&](const row_key& key) { return text(key.to_text()); }) + ")";
 }
 

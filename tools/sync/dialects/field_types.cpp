@@ -100,11 +100,11 @@ field sqlite_field(const sql_type& type) {
 }
 
 field required_field(database::product product, const local_column& column, bool is_link) {
-  const sql_type type(column.base_type);
+  const sql_type type(column.base_type.text());
   const bool is_postgresql = product == database::product::postgresql;
   const bool is_time = column.kind >= column_kind::date && column.kind <= column_kind::datetime;
   // MariaDB and MySQL allow this date, which no field for times can hold.
-  if (is_time && column.default_sql.find("0000-00-00") != std::string::npos)
+  if (is_time && column.default_sql.text().find("0000-00-00") != std::string::npos)
     return sized(field_kind::text, 32);
   switch (column.kind) {
   case column_kind::text:
@@ -137,7 +137,7 @@ field required_field(database::product product, const local_column& column, bool
 } // namespace
 
 std::string why_type_is_open(const local_column& column) {
-  const sql_type type(column.base_type);
+  const sql_type type(column.base_type.text());
   const bool is_dynamic = column.kind == column_kind::dynamic;
   if (is_dynamic && (type.name.empty() || type.name == "any"))
     return "has no type, so it can hold numbers and texts";
@@ -172,10 +172,10 @@ std::vector<std::string> quoted_texts(std::string_view sql) {
 }
 
 std::optional<std::string> constant_default(const local_column& column) {
-  const std::string_view sql = column.default_sql;
+  const std::string_view sql = column.default_sql.text();
   if (sql == "true" || sql == "false"
       || (!sql.empty() && sql.find_first_not_of("-.0123456789") == sql.npos))
-    return column.default_sql;
+    return column.default_sql.text();
   const auto texts = quoted_texts(sql);
   if (!sql.starts_with('\'') || texts.size() != 1 || sql.find('\\') != sql.npos)
     return std::nullopt;

@@ -9,6 +9,7 @@
 #include "tools/sync/dialects/cascades.hpp"
 
 #include <algorithm>
+#include <array>
 #include <set>
 
 namespace tallymesh::tally::sync {
@@ -35,11 +36,11 @@ column_kind kind_in_mysql(std::string_view type) {
 }
 
 /// A text that does not depend on the settings of the application's session.
-std::string exact_text(const local_column& column, const std::string& value) {
-  const auto as_text = [](const std::string& expression) {
+sql_fragment exact_text(const local_column& column, const sql_fragment& value) {
+  const auto as_text = [](const sql_fragment& expression) {
     return "convert(" + expression + " using utf8mb4)";
   };
-  if (column.type.starts_with("bit")) return as_text(value + " + 0");
+  if (column.type.text().starts_with("bit")) return as_text(value + " + 0");
   if (column.kind == column_kind::bytes) return as_text("hex(" + value + ")");
   if (column.kind == column_kind::float4) return as_text(value + " + 0e0");
   if (column.kind == column_kind::text) // json_object would take a JSON column as an object
@@ -73,7 +74,7 @@ bool has_word(std::string_view text, std::string_view word) {
 }
 
 /// `user`: NAME@HOST.
-std::string quoted_account(const std::string& user) {
+sql_fragment quoted_account(const std::string& user) {
   const auto at = user.rfind('@');
   return identifier(user.substr(0, at)) + "@" + identifier(user.substr(at + 1));
 }
@@ -89,9 +90,10 @@ public:
                           .captures_by_name = true}),
         is_mariadb_(product == database::product::mariadb), user_(quoted_account(user)),
         // Other collations take "a" and "A", or "a" and "a ", for the same key.
-        collation_(is_mariadb_ ? "utf8mb4_nopad_bin" : "utf8mb4_0900_bin"),
+        collation_(is_mariadb_ ? sql_fragment("utf8mb4_nopad_bin") : "utf8mb4_0900_bin"),
         exact_("character set utf8mb4 collate " + collation_),
-        innodb_(is_mariadb_ ? "information_schema.innodb_sys_" : "information_schema.innodb_") {
+        innodb_(is_mariadb_ ? sql_fragment("information_schema.innodb_sys_")
+                            : "information_schema.innodb_") {
     define("user", user_);
     define("exact_collation", exact_);
     define("exact_collation_name", collation_);
@@ -102,7 +104,7 @@ public:
            is_mariadb_ ? "" : fill("grant_for_mysql_transactions"));
   }
 
-  std::string row_json(const capture& source, const std::string& row) const override {
+  sql_fragment row_json(const capture& source, const sql_fragment& row) const override {
     const auto member = [&](const local_column& column) {
       const auto value = row + "." + identifier(column.name);
       return json_member(column, value, exact_text(column, value));
@@ -110,7 +112,7 @@ public:
     return "json_object(" + join(source.columns, member) + ")";
   }
 
-  std::string tagged_value(const local_column& column) const override {
+  sql_fragment tagged_value(const local_column& column) const override {
     using enum column_kind;
     const auto value = identifier(column.name);
     const bool is_number =
@@ -118,18 +120,18 @@ public:
     const auto as_bytes = "concat('x', hex(" + value + "))";
     auto tagged = column.kind == bytes || column.kind == other
                       ? as_bytes
-                      : std::string("concat('") + (is_number ? 'n' : 't') + "', "
+                      : "concat(" + text_literal(is_number ? "n" : "t") + ", "
                             + exact_text(column, value) + ")";
     if (!column.charset.empty()
-        && !column.charset.starts_with("utf8")) // some have two codes for one character
+        && !column.charset.text().starts_with("utf8")) // some have two codes for one character
       tagged = "if(hex(convert(" + exact_text(column, value) + " using " + column.charset
                + ")) = hex(" + value + "), " + tagged + ", " + as_bytes + ")";
     // A result that is longer than max_allowed_packet becomes NULL.
     return "if(isnull(" + value + "), null, coalesce(" + tagged + ", '!'))";
   }
 
-  std::string on_duplicate(std::span<const std::string> key,
-                           std::span<const std::string> others) const override {
+  sql_fragment on_duplicate(std::span<const std::string> key,
+                            std::span<const std::string> others) const override {
     return " on duplicate key update "
            + join(others.empty() ? key : others, [](const auto& name) {
                return identifier(name) + " = values(" + identifier(name) + ")";
@@ -178,7 +180,7 @@ public:
   result<std::vector<foreign_key>> foreign_keys(database::session& session) const override {
     TALLYMESH_TRY(const auto rules, rows_of(session, fill("foreign_key_rules")));
     TALLYMESH_TRY(auto rows, rows_of(session, fill("foreign_keys")));
-    std::set<std::string> visible_tables;
+    std::set<sql_fragment> visible_tables;
     for (const auto& row : rows)
       visible_tables.insert(child_in(row));
     TALLYMESH_TRY(auto other_rows, keys_from_other_databases(session));
@@ -200,7 +202,7 @@ public:
   /// the whole database, we read a table that does not exist: the server then says either that
   /// it is missing, or that it is forbidden.
   result<session_rights> rights(database::session& session) const override {
-    const auto is_forbidden = [&](const std::string& table) {
+    const auto is_forbidden = [&](const sql_fragment& table) {
       const auto probe = session.execute(fill("has_rows", {{"table", table}}));
       return !probe && probe.error().code == errc::forbidden;
     };
@@ -218,13 +220,13 @@ public:
     if (!hidden.empty()) // the lock is for replacing triggers
       found.hidden_constraints =
           "the server hides what its foreign keys do; an administrator can run: "
-          + grant("references, lock tables", identifier(hidden.front()) + ".*");
+          + grant("references, lock tables", identifier(hidden.front()) + ".*").text();
     if (!is_mariadb_ && is_forbidden("performance_schema.events_transactions_current"))
       found.transactions_grant = fill("grant_for_mysql_transactions");
     if (is_forbidden(innodb_ + "foreign"))
       found.limitation = "foreign keys from other databases can be invisible; to check deletes "
                          "against them, run: grant process on *.* to "
-                         + user_;
+                         + user_.text();
     return found;
   }
 
@@ -255,12 +257,12 @@ public:
               : 0;
     }
     const bool is_short = is_key || (declared.fields.size() <= 24 && field.max <= max_short);
-    const auto size = "(" + std::to_string(length(field)) + ")";
+    const auto size = "(" + sql_number(length(field)) + ")";
     switch (field.kind) {
     case int64:
       return {{}, "bigint", column_kind::number};
     case decimal:
-      return {{}, "decimal(19," + std::to_string(field.scale) + ")", column_kind::number};
+      return {{}, "decimal(19," + sql_number(field.scale) + ")", column_kind::number};
     case boolean:
       return {{}, "tinyint(1)", column_kind::number};
     case bytes:
@@ -277,8 +279,7 @@ public:
     case long_decimal:
       if (field.scale <= max_scale)
         return {{},
-                "decimal(" + std::to_string(field.max) + "," + std::to_string(field.scale)
-                    + ")",
+                "decimal(" + sql_number(field.max) + "," + sql_number(field.scale) + ")",
                 column_kind::number};
       [[fallthrough]];
     default:
@@ -288,11 +289,11 @@ public:
     }
   }
 
-  std::string definition(const local_column& column) const override {
+  sql_fragment definition(const local_column& column) const override {
     const bool has_collation =
-        column.type.starts_with("varchar") || column.type == "mediumtext";
+        column.type.text().starts_with("varchar") || column.type == "mediumtext";
     return identifier(column.name) + " " + column.type + (has_collation ? " " + exact_ : "")
-           + (column.is_key ? " not null" : "")
+           + (column.is_key ? " not null" : sql_fragment())
            + (column.comment.empty() ? "" : " comment " + quoted(column.comment));
   }
 
@@ -308,24 +309,25 @@ public:
             + ", global auto_increment_offset = " + std::to_string(range.offset)};
   }
 
-  std::string index_part(const local_column& column) const override {
+  sql_fragment index_part(const local_column& column) const override {
     constexpr int max_part = 64;
     const bool is_long =
-        column.type.starts_with("medium") || column.type.starts_with("long")
-        || (column.type.starts_with("var")
-            && std::stoi(column.type.substr(column.type.find('(') + 1)) > max_part);
-    return identifier(column.name) + (is_long ? "(64)" : "");
+        column.type.text().starts_with("medium") || column.type.text().starts_with("long")
+        || (column.type.text().starts_with("var")
+            && std::stoi(column.type.text().substr(column.type.text().find('(') + 1))
+                   > max_part);
+    return identifier(column.name) + (is_long ? "(64)" : sql_fragment());
   }
-  std::string drop_index(const local_table& on_table, const std::string& name) const override {
+  sql_fragment drop_index(const local_table& on_table, const std::string& name) const override {
     return "drop index " + identifier(name) + " on " + on_table.sql_name;
   }
 
   /// R5.1: a trigger runs as its definer, who must not be the administrator.
-  std::string in_script(const std::string& written) const override {
+  std::string in_script(const sql_fragment& written) const override {
     constexpr std::string_view create = "create";
-    const auto statement = database::with_backticks(written);
+    const std::string statement = database::with_backticks(written).text();
     if (!statement.starts_with("create trigger")) return statement + ";\n";
-    return "delimiter //\ncreate definer = " + user_ + statement.substr(create.size())
+    return "delimiter //\ncreate definer = " + user_.text() + statement.substr(create.size())
            + "//\ndelimiter ;\n";
   }
   bool is_safe_in_script(std::string_view name) const override {
@@ -335,12 +337,12 @@ public:
   trigger_set triggers(const capture& source) const override {
     const auto new_json = row_json(source, "new"), old_json = row_json(source, "old");
     struct definition {
-      std::string timing, action, body;
+      sql_fragment timing, action, body;
     };
     std::vector<definition> definitions;
-    for (const std::string action : {"insert", "update", "delete"}) {
+    for (const auto& action : std::array<sql_fragment, 3>{"insert", "update", "delete"}) {
       auto arguments = trigger_arguments(source);
-      arguments.insert(arguments.end(), {{"action", quoted(action)},
+      arguments.insert(arguments.end(), {{"action", quoted(action.text())},
                                          {"incomplete_mark", quoted(incomplete_mark)},
                                          {"new_json", action == "delete" ? "null" : new_json},
                                          {"old_json", action == "insert" ? "null" : old_json}});
@@ -357,14 +359,16 @@ public:
                              action == "update" ? omit_long_values(source) : "");
       definitions.push_back({"after", action, fill("capture_body", arguments)});
     }
-    const auto stem = trigger_name(source.table.name, join(definitions, &definition::body));
+    const auto stem =
+        trigger_name(source.table.name, join(definitions, &definition::body).text());
     trigger_set all;
     for (const auto& [timing, action, body] : definitions) {
-      all.names.push_back(stem + (timing == "before" ? "_before_" : "_") + action);
-      all.create.push_back(fill("create_capture_trigger", {{"trigger", all.names.back()},
-                                                           {"event", timing + " " + action},
-                                                           {"table", source.table.sql_name},
-                                                           {"body", body}}));
+      all.names.push_back(stem + (timing == "before" ? "_before_" : "_") + action.text());
+      all.create.push_back(
+          fill("create_capture_trigger", {{"trigger", bare_identifier(all.names.back())},
+                                          {"event", timing + " " + action},
+                                          {"table", source.table.sql_name},
+                                          {"body", body}}));
     }
     return all;
   }
@@ -411,20 +415,20 @@ public:
   }
 
 private:
-  std::string grant(const std::string& rights, const std::string& object) const {
+  sql_fragment grant(const sql_fragment& rights, const sql_fragment& object) const {
     return database::with_backticks("grant " + rights + " on " + object + " to " + user_);
   }
 
   /// "database/table" as InnoDB writes it. Only MariaDB can encode special characters in SQL.
-  std::string innodb_name(const std::string& table) const {
-    const auto encoded = [&](const std::string& name) {
+  sql_fragment innodb_name(const std::string& table) const {
+    const auto encoded = [&](const sql_fragment& name) {
       return is_mariadb_ ? "binary convert(" + name + " using filename)" : name;
     };
     return "concat(" + encoded("database()") + ", '/', " + encoded(quoted(table)) + ")";
   }
 
   result<std::vector<text_row>> keys_from_other_databases(database::session& session) const {
-    const auto part = [&](const std::string& name, const std::string& place) {
+    const auto part = [&](const sql_fragment& name, const sql_fragment& place) {
       const auto encoded = "substring_index(" + name + ", '/', " + place + ")";
       return is_mariadb_
                  ? "convert(convert(binary " + encoded + " using filename) using utf8mb4)"
@@ -441,12 +445,12 @@ private:
   }
 
   /// `side`: "child" or "parent" of a foreign key.
-  static std::string table_in(const text_row& row, const std::string& side) {
+  static sql_fragment table_in(const text_row& row, const std::string& side) {
     const auto& schema = row[side + "_schema"];
     return (schema == row["own_schema"] ? "" : identifier(schema) + ".")
            + identifier(row[side]);
   }
-  static std::string child_in(const text_row& row) { return table_in(row, "child"); }
+  static sql_fragment child_in(const text_row& row) { return table_in(row, "child"); }
 
   /// MariaDB shows no rules of tables that the user may only read.
   static foreign_key key_in(const text_row& row, const std::vector<text_row>& rules) {
@@ -474,18 +478,18 @@ private:
       const auto& type = row["type"];
       const bool has_plain_choices = row["type_name"] == "enum" && type.find('\\') == type.npos;
       table.columns.push_back({.name = row["name"],
-                               .type = type == "bigint(20)" ? "bigint" : type,
+                               .type = type == "bigint(20)" ? "bigint" : trusted_sql(type),
                                .kind = kind_in_mysql(row["type_name"]),
                                .comment = row["comment"],
                                .is_generated = row.is_true("is_generated"),
                                .is_nullable = row.is_true("is_nullable"),
                                .updates_itself = row.is_true("updates_itself"),
                                .position = row["version"],
-                               .charset = row["charset"],
-                               .collation = row["column_collation"],
-                               .base_type = type,
+                               .charset = trusted_sql(row["charset"]),
+                               .collation = trusted_sql(row["column_collation"]),
+                               .base_type = trusted_sql(type),
                                .choices = quoted_texts(has_plain_choices ? type : ""),
-                               .default_sql = row["default_sql"],
+                               .default_sql = trusted_sql(row["default_sql"]),
                                .is_serial = row.is_true("is_serial")});
     }
     const auto may_write = [](const text_row& row) { return row.is_true("may_write"); };
@@ -564,17 +568,17 @@ private:
 
   /// Two arguments of json_object. R8.2: a value that cannot be captured gets a mark, and
   /// fails no statement.
-  std::string json_member(const local_column& column, const std::string& value,
-                          std::string content) const {
+  sql_fragment json_member(const local_column& column, const sql_fragment& value,
+                           sql_fragment content) const {
     auto label = quoted(column.name);
-    const auto mark_if = [&](const std::string& condition, const std::string& mark) {
+    const auto mark_if = [&](const sql_fragment& condition, const std::string& mark) {
       label = "if(" + condition + ", " + quoted(mark + column.name) + ", " + label + ")";
     };
-    if (!column.charset.empty() && !column.charset.starts_with("utf8")
+    if (!column.charset.empty() && !column.charset.text().starts_with("utf8")
         && column.charset != "latin1")
       mark_if(fill("lacks_unicode", {{"value", value}}), no_unicode_mark);
-    if (column.type.starts_with("medium") ? column.kind != column_kind::number
-                                          : column.type.starts_with("long")) {
+    if (column.type.text().starts_with("medium") ? column.kind != column_kind::number
+                                                 : column.type.text().starts_with("long")) {
       const auto is_too_long = fill("is_too_long", {{"value", value}});
       mark_if(is_too_long, too_long_mark);
       content = "if(" + is_too_long + ", convert(crc32(" + value + ") using utf8mb4), "
@@ -585,23 +589,24 @@ private:
 
   /// What all parts of a table's triggers need.
   sql_arguments trigger_arguments(const capture& source) const {
-    sql_arguments arguments{{"table_name", quoted(source.table.name)},
-                            {"target", quoted(source.target)},
-                            {"table", source.table.sql_name},
-                            {"last_staged", "@" + derived_name(source.table.name)}};
+    sql_arguments arguments{
+        {"table_name", quoted(source.table.name)},
+        {"target", quoted(source.target)},
+        {"table", source.table.sql_name},
+        {"last_staged", "@" + bare_identifier(derived_name(source.table.name))}};
     if (!source.is_atomic) arguments.emplace_back("transaction_number", "now(6)");
     return arguments;
   }
 
   /// "tally_row.a = ROW.a and …"
-  static std::string has_key_of(const capture& source, const std::string& row) {
+  static sql_fragment has_key_of(const capture& source, const sql_fragment& row) {
     return join(
         key_of(source),
         [&](const auto& name) { return "tally_row." + name + " = " + row + "." + name; },
         " and ");
   }
-  static std::vector<std::string> key_of(const capture& source) {
-    std::vector<std::string> names;
+  static std::vector<sql_fragment> key_of(const capture& source) {
+    std::vector<sql_fragment> names;
     for (const auto& column : source.columns)
       if (column.is_key) names.push_back(identifier(column.name));
     return names;
@@ -609,8 +614,8 @@ private:
 
   /// The fallback of a trigger whose table has lost a column: one statement for each column, so
   /// that only that of the missing one fails.
-  std::string read_each_column(capture source, const std::string& row) const {
-    std::string all;
+  sql_fragment read_each_column(capture source, const sql_fragment& row) const {
+    sql_fragment all;
     for (const auto& column : std::exchange(source.columns, {})) {
       source.columns = {column};
       all += fill("add_member", {{"row", row}, {"member", row_json(source, row)}}) + "\n      ";
@@ -618,15 +623,15 @@ private:
     return all;
   }
 
-  static std::string key_hint(const capture& source) {
+  static sql_fragment key_hint(const capture& source) {
     std::vector<std::string> names;
     for (const auto& column : source.columns)
       if (column.is_key) names.push_back(column.name);
     return index_hint(source.table, names);
   }
 
-  std::string omit_long_values(const capture& source) const {
-    std::string all;
+  sql_fragment omit_long_values(const capture& source) const {
+    sql_fragment all;
     for (const auto& column : source.columns)
       if (source.omits_long_values && !column.is_key && column.can_be_long())
         all += fill("omit_long_value",
@@ -639,7 +644,7 @@ private:
 
   /// MariaDB fires the trigger also for a row that UPDATE IGNORE skips. This returns the part
   /// that notices it; empty where that cannot happen.
-  std::string check_ignored_update(const capture& source) const {
+  sql_fragment check_ignored_update(const capture& source) const {
     // Only a unique index or a foreign key makes IGNORE skip a row in this way.
     const bool can_skip =
         !source.table.unique_keys.empty()
@@ -661,7 +666,8 @@ private:
   /// as discarded until the AFTER trigger releases them, because IGNORE can still skip the
   /// parent. If an incomplete way reaches a row, it writes an entry without rows, which the
   /// sender reports.
-  std::string staging_body(const capture& root, bool is_delete, sql_arguments arguments) const {
+  sql_fragment staging_body(const capture& root, bool is_delete,
+                            sql_arguments arguments) const {
     const auto paths = cascade_paths(root, is_delete);
     if (paths.empty()) return {};
     std::vector<const capture*> tables; // children before their parents
@@ -684,7 +690,7 @@ private:
                                                : cascaded_rows(root, ways, is_indexed)},
                        {"table_name", quoted(child->table.name)},
                        {"target", quoted(child->target)},
-                       {"last_staged", "@" + derived_name(root.table.name)}});
+                       {"last_staged", "@" + bare_identifier(derived_name(root.table.name))}});
         };
         statements probes{fill(
             "probe_indexes",
@@ -701,8 +707,8 @@ private:
     return fill("staging_body", arguments);
   }
 
-  static std::string changes_referenced_column(const capture& root) {
-    std::vector<std::string> changes;
+  static sql_fragment changes_referenced_column(const capture& root) {
+    std::vector<sql_fragment> changes;
     for (const auto& key : root.foreign_keys)
       for (const auto& part : key.parts)
         if (key.parent_table == root.table.sql_name
@@ -712,7 +718,7 @@ private:
     return join(changes, std::identity(), " or ");
   }
 
-  std::string unreadable_rows(const std::vector<cascade_path>& ways, bool is_indexed) const {
+  sql_fragment unreadable_rows(const std::vector<cascade_path>& ways, bool is_indexed) const {
     const auto exists = [&](const auto& path) {
       return "exists (select 1" + (is_indexed ? path.indexed_source : path.source) + ")";
     };
@@ -723,13 +729,13 @@ private:
   /// ways can reach the same row, which must get only one entry. So it groups them by key, with
   /// a flag for each way. The row is deleted if any of its ways deletes; otherwise it gets the
   /// assignments of all.
-  std::string cascaded_rows(const capture& root, const std::vector<cascade_path>& ways,
-                            bool is_indexed) const {
+  sql_fragment cascaded_rows(const capture& root, const std::vector<cascade_path>& ways,
+                             bool is_indexed) const {
     const auto& child = *ways.front().reached;
     const auto key = key_of(child);
-    std::vector<std::string> selects, effects, deleting{"false"};
+    std::vector<sql_fragment> selects, effects, deleting{"false"};
     for (const auto& path : ways) {
-      const auto number = std::to_string(selects.size());
+      const auto number = sql_number(selects.size());
       selects.push_back(
           fill("cascade_way",
                {{"way", number},
@@ -743,7 +749,7 @@ private:
       for (std::size_t i = 0; i < ways.size(); ++i)
         if (const auto assigned = ways[i].assigned.find(column.name);
             assigned != ways[i].assigned.end())
-          content = "if(tally_hit.tally_" + std::to_string(i) + ", "
+          content = "if(tally_hit.tally_" + sql_number(i) + ", "
                     + exact_text(column, assigned->second) + ", " + content + ")";
       return json_member(column, value, content);
     };
@@ -762,8 +768,8 @@ private:
   }
 
   const bool is_mariadb_;
-  const std::string user_; ///< quoted
-  const std::string collation_, exact_, innodb_;
+  const sql_fragment user_;
+  const sql_fragment collation_, exact_, innodb_;
 };
 
 } // namespace

@@ -69,7 +69,7 @@ column_kind kind_in_postgresql(std::string_view type, std::string_view category)
   return category == "E" || category == "S" ? text : other;
 }
 
-const std::string catalog_equals = "operator(pg_catalog.=)";
+const sql_fragment catalog_equals = "operator(pg_catalog.=)";
 
 /// `code`: pg_constraint.confdeltype or confupdtype.
 foreign_key::action action_with_code(std::string_view code) {
@@ -90,9 +90,9 @@ public:
     define("cluster", quoted(""));
     define("search_path", join(search_path_, identifier));
     define("own_schema", quoted(search_path_.front()));
-    define("outbox_literal", quoted(table("tally_outbox")));
+    define("outbox_literal", quoted(table("tally_outbox").text()));
     define("our_tables", "array[" + join(service_tables, [&](const auto& name) {
-                           return quoted(table(name));
+                           return quoted(table(name).text());
                          }) + "]");
     define("has_columns_function", table("tally_has_columns"));
     define("partition_mark", quoted(partition_mark));
@@ -100,19 +100,19 @@ public:
     define("first_number_function", table("tally_first_number") + "()");
   }
 
-  std::string table(std::string_view name) const override {
+  sql_fragment table(std::string_view name) const override {
     const auto dot = name.find('.');
     return dot == name.npos
                ? identifier(search_path_.front()) + "." + identifier(name)
                : identifier(name.substr(0, dot)) + "." + identifier(name.substr(dot + 1));
   }
   /// A trigger's text is read with the settings of the application's session.
-  std::string quoted(std::string_view content) const override {
-    if (content.find('\\') == content.npos) return dialect::quoted(content);
-    std::string escaped = "E";
-    for (const char c : dialect::quoted(content))
+  sql_fragment quoted(std::string_view content) const override {
+    if (content.find('\\') == content.npos) return text_literal(content);
+    std::string escaped;
+    for (const char c : content)
       escaped.append(c == '\\' ? 2 : 1, c);
-    return escaped;
+    return "E" + text_literal(escaped);
   }
   std::string storable(std::string_view content) const override { return without_nul(content); }
 
@@ -123,7 +123,7 @@ public:
     return with_nul(content, {"\0", 1});
   }
 
-  std::string row_json(const capture& source, const std::string& row) const override {
+  sql_fragment row_json(const capture& source, const sql_fragment& row) const override {
     const auto value_of = [&](const local_column& column) {
       return output_of(row + "." + identifier(column.name));
     };
@@ -131,20 +131,20 @@ public:
                                 {"values", join(source.columns, value_of, ",\n      ")}});
   }
   /// Not every type has an order, but its text has. The column itself can come from an index.
-  std::string sort_key(const local_column& column, const std::string& row) const override {
+  sql_fragment sort_key(const local_column& column, const sql_fragment& row) const override {
     const auto value = row + "." + identifier(column.name);
-    const auto& type = column.base_type;
+    const auto& type = column.base_type.text();
     if (column.kind == column_kind::number || type == "uuid") return value;
     const bool is_text = type == "text" || type.starts_with("character varying");
     return (is_text ? value : "concat(" + value + ")") + " collate \"C\"";
   }
-  std::string tagged_value(const local_column& column) const override {
+  sql_fragment tagged_value(const local_column& column) const override {
     const bool is_integer =
         column.type == "integer" || column.type == "bigint" || column.type == "smallint";
-    return (is_integer ? "'n' || " : "'t' || ") + output_of(identifier(column.name));
+    return text_literal(is_integer ? "n" : "t") + " || " + output_of(identifier(column.name));
   }
 
-  result<void> load(database::session& session, const std::string& into,
+  result<void> load(database::session& session, const sql_fragment& into,
                     std::span<const cell_row> rows) const override {
     constexpr std::size_t min_copied_rows = 20; // COPY takes a second round trip
     if (rows.size() < min_copied_rows) return insert(session, into, rows);
@@ -157,14 +157,14 @@ public:
     return session.copy("copy " + into + " from stdin", lines);
   }
 
-  std::string has_number(std::span<const std::uint64_t> numbers) const override {
+  sql_fragment has_number(std::span<const std::uint64_t> numbers) const override {
     const auto [first, last] = std::ranges::minmax(numbers);
     if (last - first >= numbers.size()) return "number = any(" + number_array(numbers) + ")";
-    return "number between " + std::to_string(first) + " and " + std::to_string(last);
+    return "number between " + sql_number(first) + " and " + sql_number(last);
   }
 
   /// R5.1: IN would look its operator up in the search path. The array is one parameter.
-  std::string is_any_of(const local_column& column, const cell_row& values) const override {
+  sql_fragment is_any_of(const local_column& column, const cell_row& values) const override {
     return identifier(column.name) + " " + column.equals + " any ("
            + bound_array(values, std::identity()) + ")";
   }
@@ -173,10 +173,10 @@ public:
   bool fits_in_array(const local_column& column) const override {
     return column.kind != column_kind::other;
   }
-  std::string rows_as_table(const local_table& of_table,
-                            std::span<const local_column* const> columns,
-                            std::span<const cell_row> rows) const override {
-    std::vector<std::string> arrays;
+  sql_fragment rows_as_table(const local_table& of_table,
+                             std::span<const local_column* const> columns,
+                             std::span<const cell_row> rows) const override {
+    std::vector<sql_fragment> arrays;
     for (std::size_t i = 0; i < columns.size(); ++i) {
       const auto cell_of = [i](const cell_row& row) -> auto& { return row[i]; };
       arrays.push_back(fill("array_of_column", {{"array", bound_array(rows, cell_of)},
@@ -208,7 +208,8 @@ public:
       const auto place = "width_bucket(number, " + number_array(numbers) + ")";
       auto sql = "update " + table("tally_outbox") + " set ";
       for (std::size_t i = 1; i < columns.size(); ++i)
-        sql += (i > 1 ? ", " : "") + identifier(columns[i]) + " = " + cell_at(part, i, place);
+        sql += (i > 1 ? ", " : sql_fragment()) + identifier(columns[i]) + " = "
+               + cell_at(part, i, place);
       TALLYMESH_CHECK(session.execute(sql += " where " + has_number(numbers)));
     }
     return {};
@@ -228,7 +229,7 @@ public:
                      {{"table_name", quoted(dot == name.npos ? name : name.substr(dot + 1))},
                       {"schemas", text_array(schemas)},
                       {"mark", quoted(derived_name(name))}})));
-    const auto oid = tables.empty() ? "0" : tables.front()["oid"];
+    const auto oid = tables.empty() ? 0 : tables.front().number("oid");
     TALLYMESH_CHECK(describe_triggers(session, oid, found));
     if (tables.empty() && dot != name.npos) {
       TALLYMESH_TRY(
@@ -263,9 +264,10 @@ public:
 
   result<key_generator> generator_of(database::session& session,
                                      const local_column& column) const override {
-    TALLYMESH_TRY(const auto rows,
-                  rows_of(session, fill("describe_sequence",
-                                        {{"sequence_literal", quoted(column.sequence)}})));
+    TALLYMESH_TRY(
+        const auto rows,
+        rows_of(session, fill("describe_sequence",
+                              {{"sequence_literal", quoted(column.sequence.text())}})));
     const auto& row = rows.at(0);
     key_generator generator{.increment = std::stoll(row["increment"]),
                             .may_move = row.is_true("may_move"),
@@ -280,20 +282,20 @@ public:
     for (const auto& row : rows) {
       if (row.number("place") == 1)
         keys.push_back({.name = row["name"],
-                        .child = row["child"],
-                        .parent = row["parent"],
-                        .child_table = row["child_table"],
-                        .parent_table = row["parent_table"],
+                        .child = trusted_sql(row["child"]),
+                        .parent = trusted_sql(row["parent"]),
+                        .child_table = trusted_sql(row["child_table"]),
+                        .parent_table = trusted_sql(row["parent_table"]),
                         .child_name = row["child_name"],
                         .on_delete = action_with_code(row["on_delete"]),
                         .on_update = action_with_code(row["on_update"]),
                         .is_deferrable = row.is_true("is_deferrable"),
                         .matches_full = row.is_true("matches_full"),
-                        .read_child_grant = row["read_child_grant"],
-                        .read_parent_grant = row["read_parent_grant"],
-                        .lock_parent_grant = row["lock_parent_grant"]});
-      keys.back().parts.push_back({row["child_column"], row["parent_column"], row["equals"],
-                                   row.is_true("is_cleared")});
+                        .read_child_grant = trusted_sql(row["read_child_grant"]),
+                        .read_parent_grant = trusted_sql(row["read_parent_grant"]),
+                        .lock_parent_grant = trusted_sql(row["lock_parent_grant"])});
+      keys.back().parts.push_back({row["child_column"], row["parent_column"],
+                                   trusted_sql(row["equals"]), row.is_true("is_cleared")});
     }
     return keys;
   }
@@ -320,9 +322,10 @@ public:
   }
 
   result<log_catalog> describe_log(database::session& session, const std::string& slot,
-                                   const std::vector<std::string>& tables) const override {
+                                   const std::vector<sql_fragment>& tables) const override {
+    const auto names = join(tables, [&](const auto& name) { return quoted(name.text()); });
     const sql_arguments arguments{{"slot", quoted(slot)},
-                                  {"names", text_array(tables) + "::text[]"}};
+                                  {"names", "array[" + names + "]::text[]"}};
     TALLYMESH_TRY(const auto servers, rows_of(session, fill("describe_log", arguments)));
     const auto& server = servers.at(0);
     log_catalog log{.wal_level = server["wal_level"],
@@ -338,7 +341,7 @@ public:
                     .may_create = server.is_true("may_create")};
     TALLYMESH_TRY(const auto parts, rows_of(session, fill("replica_identities", arguments)));
     for (const auto& part : parts) {
-      auto& table = log.tables[part["sql_name"]];
+      auto& table = log.tables[trusted_sql(part["sql_name"])];
       table.oid = static_cast<std::uint32_t>(part.number("oid"));
       table.may_publish = part.is_true("may_publish");
       table.is_logged = table.is_logged && part.is_true("is_logged");
@@ -355,7 +358,7 @@ public:
     for (const auto& row : members) {
       if (!log.publications.contains(row["name"])) continue; // it was created just now
       auto& publication = log.publications[row["name"]];
-      publication.tables[row["sql_name"]] = row["version"];
+      publication.tables[trusted_sql(row["sql_name"])] = row["version"];
       publication.is_intact = publication.is_intact && row.is_true("is_whole");
     }
     return log;
@@ -379,7 +382,7 @@ public:
     case int64:
       return {{}, "bigint", column_kind::number};
     case decimal:
-      return {{}, "numeric(19," + std::to_string(field.scale) + ")", column_kind::number};
+      return {{}, "numeric(19," + sql_number(field.scale) + ")", column_kind::number};
     case boolean:
       return {{}, "boolean", column_kind::boolean};
     case bytes:
@@ -392,7 +395,7 @@ public:
       return {{}, "timestamp without time zone", column_kind::local_datetime};
     case long_decimal:
       return {{},
-              "numeric(" + std::to_string(field.max) + "," + std::to_string(field.scale) + ")",
+              "numeric(" + sql_number(field.max) + "," + sql_number(field.scale) + ")",
               column_kind::number};
     case float32:
       return {{}, "real", column_kind::float4};
@@ -407,7 +410,7 @@ public:
     }
   }
 
-  std::string definition(const local_column& column) const override {
+  sql_fragment definition(const local_column& column) const override {
     return identifier(column.name) + " "
            + (column.type == "text" ? fill("key_text") : column.type);
   }
@@ -416,9 +419,9 @@ public:
     const auto& [increment, position, may_move, may_alter] = column.generator;
     const auto offset = range.offset % range.step;
     const sql_arguments arguments{{"sequence", column.sequence},
-                                  {"sequence_literal", quoted(column.sequence)},
-                                  {"step", std::to_string(range.step)},
-                                  {"offset", std::to_string(offset)}};
+                                  {"sequence_literal", quoted(column.sequence.text())},
+                                  {"step", sql_number(range.step)},
+                                  {"offset", sql_number(offset)}};
     serial_plan plan{.grant = may_move ? "" : fill("grant_on_sequence", arguments)};
     if (range.step == 1
         || (increment == range.step && position && *position % range.step == offset))
@@ -427,13 +430,13 @@ public:
       plan.failed_precondition =
           "its sequence has the increment " + std::to_string(increment)
           + ", on which the application may rely. If it does not, run: alter sequence "
-          + column.sequence + " increment by " + std::to_string(range.step);
+          + column.sequence.text() + " increment by " + std::to_string(range.step);
     plan.needs_administrator = !may_alter;
     plan.set_up = script("move_sequence_into_range", arguments);
     return plan;
   }
 
-  std::string drop_index(const local_table& on_table, const std::string& name) const override {
+  sql_fragment drop_index(const local_table& on_table, const std::string& name) const override {
     const auto dot = on_table.name.find('.');
     return "drop index "
            + table(dot == name.npos ? name : on_table.name.substr(0, dot + 1) + name);
@@ -441,11 +444,12 @@ public:
 
   statements before_service_tables() const override {
     return script("create_numbering",
-                  {{"cluster_body", quoted(fill("cluster_body"))},
-                   {"first_number_body", quoted(fill("first_number_body"))}});
+                  {{"cluster_body", quoted(fill("cluster_body").text())},
+                   {"first_number_body", quoted(fill("first_number_body").text())}});
   }
   statements after_service_tables() const override {
-    auto all = script("create_column_check", {{"body", quoted(fill("column_check_body"))}});
+    auto all =
+        script("create_column_check", {{"body", quoted(fill("column_check_body").text())}});
     append(all, {block("set_readers", {}), block("record_numbering", {})});
     return all;
   }
@@ -460,19 +464,21 @@ public:
   trigger_set triggers(const capture& source) const override {
     const auto body = function_body(source), attributes = output_settings(source);
     const auto partitioner = source.table.is_partitioned ? source.table.owner : "";
-    const auto name = trigger_name(source.table.name, body + attributes + partitioner),
-               function = table(name) + "()";
+    const auto name = trigger_name(source.table.name, (body + attributes + partitioner).text());
+    const auto function = table(name) + "()";
 
     trigger_set all{.create =
                         script("create_capture_function", {{"function", function},
                                                            {"output_settings", attributes},
-                                                           {"body", quoted(body)}})};
-    all.create.push_back(block("revoke_function", {{"function_literal", quoted(function)}}));
+                                                           {"body", quoted(body.text())}})};
+    all.create.push_back(
+        block("revoke_function", {{"function_literal", quoted(function.text())}}));
     if (!partitioner.empty())
       all.create.push_back(
           fill("allow_new_partitions", {{"function", function}, {"owner", partitioner}}));
     // Triggers fire in the order of their names, and a later one may change the row again.
-    const auto add = [&](const char* suffix, const char* event, const char* level) {
+    const auto add = [&](const char* suffix, const sql_fragment& event,
+                         const sql_fragment& level) {
       append(all.create,
              script("create_capture_trigger",
                     {{"trigger", identifier("0_" + all.names.emplace_back(name + suffix))},
@@ -497,8 +503,8 @@ public:
   }
 
 private:
-  static std::string number_array(std::span<const std::uint64_t> numbers) {
-    return "'{" + join(numbers, [](auto number) { return std::to_string(number); })
+  static sql_fragment number_array(std::span<const std::uint64_t> numbers) {
+    return "'{" + join(numbers, [](auto number) { return sql_number(number); })
            + "}'::bigint[]";
   }
 
@@ -512,8 +518,8 @@ private:
   }
 
   /// An expression for a column of one of these rows. `place` counts them from 1.
-  std::string cell_at(std::span<const cell_row* const> rows, std::size_t column,
-                      const std::string& place) const {
+  sql_fragment cell_at(std::span<const cell_row* const> rows, std::size_t column,
+                       const sql_fragment& place) const {
     const auto& first = (*rows.front())[column];
     const auto is_same = [&](const cell_row* row) {
       return (*row)[column].type == first.type && (*row)[column].text == first.text;
@@ -528,36 +534,36 @@ private:
       elements += elements.empty() ? '{' : ',';
       elements += cell.type == database::cell_type::null ? "NULL" : array_element(cell.text);
     }
-    return "(" + text(elements + '}') + (has_numbers ? "::bigint[])[" : "::text[])[") + place
-           + "]";
+    return "(" + text(elements + '}')
+           + (has_numbers ? sql_fragment("::bigint[])[") : "::text[])[") + place + "]";
   }
 
-  std::string text_array(const std::vector<std::string>& texts) const {
+  sql_fragment text_array(const std::vector<std::string>& texts) const {
     return "array[" + join(texts, [&](const auto& item) { return quoted(item); }) + "]";
   }
 
-  std::string name_array(const capture& source) const {
+  sql_fragment name_array(const capture& source) const {
     return "array["
            + join(source.columns, [&](const auto& column) { return quoted(column.name); })
            + "]";
   }
 
-  std::string output_of(const std::string& value) const {
+  sql_fragment output_of(const sql_fragment& value) const {
     return fill("output_of_value", {{"value", value}});
   }
 
   /// The statement that runs a section in PL/pgSQL.
-  std::string block(std::string_view section, const sql_arguments& arguments) const {
-    return fill("run_block", {{"body", quoted(fill(section, arguments))}});
+  sql_fragment block(std::string_view section, const sql_arguments& arguments) const {
+    return fill("run_block", {{"body", quoted(fill(section, arguments).text())}});
   }
 
-  std::string function_body(const capture& source) const {
+  sql_fragment function_body(const capture& source) const {
     const auto key = source.key();
     sql_arguments arguments{{"table_name", quoted(source.table.name)},
-                            {"table_literal", quoted(source.table.sql_name)},
+                            {"table_literal", quoted(source.table.sql_name.text())},
                             {"target", quoted(source.target)},
                             {"oid", "tg_relid"},
-                            {"only", source.table.is_partitioned ? "" : "only "},
+                            {"only", source.table.is_partitioned ? sql_fragment() : "only "},
                             {"names", name_array(source)},
                             {"key_names", name_array(key)},
                             {"row", row_json(source, "tally_row")},
@@ -565,7 +571,8 @@ private:
                             {"old_json", row_json(source, "old")},
                             {"new_key", row_json(key, "new")},
                             {"old_key", row_json(key, "old")}};
-    arguments.emplace_back("capture_truncated", quoted(fill("capture_truncated", arguments)));
+    arguments.emplace_back("capture_truncated",
+                           quoted(fill("capture_truncated", arguments).text()));
     if (!source.omits_long_values) arguments.emplace_back("omit_long_values", "");
     if (!source.table.is_partitioned)
       for (const auto* section :
@@ -575,13 +582,13 @@ private:
   }
 
   void describe_table(const text_row& row, local_table& table) const {
-    table.sql_name = row["sql_name"];
+    table.sql_name = trusted_sql(row["sql_name"]);
     table.is_foreign = row.is_true("is_foreign");
-    table.read_grant = row["read_grant"];
-    table.write_grant = row["write_grant"];
+    table.read_grant = trusted_sql(row["read_grant"]);
+    table.write_grant = trusted_sql(row["write_grant"]);
     table.is_partitioned = row.is_true("is_partitioned");
     table.has_mark = row.is_true("has_mark");
-    table.owner = row["owner"];
+    table.owner = trusted_sql(row["owner"]);
     table.comment = row["comment"];
     if (row.is_true("is_view_or_parent"))
       table.failed_precondition =
@@ -589,51 +596,52 @@ private:
     if (row.is_true("has_row_security"))
       table.failed_precondition = "row-level security could hide rows from this user; an "
                                   "administrator can run: alter role "
-                                  + user_ + " bypassrls";
+                                  + user_.text() + " bypassrls";
   }
 
   /// `column`: a row of describe_columns. Empty if it has none.
-  result<std::string> sequence_in(database::session& session, const text_row& column) const {
+  result<sql_fragment> sequence_in(database::session& session, const text_row& column) const {
     const auto names = quoted_texts(column["default_sql"]);
     if (!column["sequence"].empty() || !column["default_sql"].starts_with("nextval(")
         || names.size() != 1)
-      return column["sequence"];
+      return trusted_sql(column["sequence"]);
     TALLYMESH_TRY(const auto found,
                   first_column_of(
                       session, fill("find_sequence", {{"name", quoted(names.front())},
                                                       {"schemas", text_array(search_path_)}})));
-    return found.empty() ? "" : found.front();
+    return found.empty() ? "" : trusted_sql(found.front());
   }
 
-  result<void> describe_columns(database::session& session, const std::string& oid,
+  result<void> describe_columns(database::session& session, std::uint64_t oid,
                                 local_table& table) const {
     TALLYMESH_TRY(const auto rows, rows_of(session, fill("describe_columns", {{"oid", oid}})));
     for (const auto& row : rows) {
       const auto kind = kind_in_postgresql(row["type_name"], row["category"]);
       TALLYMESH_TRY(const auto sequence, sequence_in(session, row));
-      table.columns.push_back({.name = row["name"],
-                               .type = row["type"],
-                               .kind = kind,
-                               .comment = row["comment"],
-                               .is_generated = row.is_true("is_generated"),
-                               .is_in_view = row.is_true("is_in_view"),
-                               .is_nullable = row.is_true("is_nullable"),
-                               .is_unique = row.is_true("is_unique"),
-                               .equals = row["equals"].empty() ? catalog_equals : row["equals"],
-                               .position = row["version"],
-                               .base_type = row["base_type"],
-                               .choices = quoted_texts(row["choices"]),
-                               .default_sql = row["default_sql"],
-                               .is_serial = !sequence.empty() && kind == column_kind::number,
-                               .sequence = sequence,
-                               .identity = row["column_id"],
-                               .is_always_numbered = row.is_true("is_always_numbered")});
+      table.columns.push_back(
+          {.name = row["name"],
+           .type = trusted_sql(row["type"]),
+           .kind = kind,
+           .comment = row["comment"],
+           .is_generated = row.is_true("is_generated"),
+           .is_in_view = row.is_true("is_in_view"),
+           .is_nullable = row.is_true("is_nullable"),
+           .is_unique = row.is_true("is_unique"),
+           .equals = row["equals"].empty() ? catalog_equals : trusted_sql(row["equals"]),
+           .position = row["version"],
+           .base_type = trusted_sql(row["base_type"]),
+           .choices = quoted_texts(row["choices"]),
+           .default_sql = trusted_sql(row["default_sql"]),
+           .is_serial = !sequence.empty() && kind == column_kind::number,
+           .sequence = sequence,
+           .identity = row["column_id"],
+           .is_always_numbered = row.is_true("is_always_numbered")});
       table.definition = row["column_id"].substr(0, row["column_id"].rfind(' ') + 1);
     }
     return {};
   }
 
-  result<void> describe_indexes(database::session& session, const std::string& oid,
+  result<void> describe_indexes(database::session& session, std::uint64_t oid,
                                 local_table& table) const {
     TALLYMESH_TRY(const auto rows, rows_of(session, fill("describe_indexes", {{"oid", oid}})));
     for (const auto& row : rows) {
@@ -650,17 +658,23 @@ private:
         (is_first ? table.unique_keys.emplace_back() : table.unique_keys.back())
             .push_back(column);
       if (!is_deferrable) continue;
-      if (is_first) table.deferred_constraints.push_back({name, {}, {}, row["predicate"]});
+      if (is_first)
+        table.deferred_constraints.push_back({name, {}, {}, trusted_sql(row["predicate"])});
       auto& constraint = table.deferred_constraints.back();
-      const auto alias = "tally_" + row["place"];
-      constraint.values += (is_first ? "" : ", ") + row["expression"] + " as " + alias;
-      constraint.conflict += (is_first ? "(" : " and (") + row["expression"] + ") "
-                             + row["conflicts"] + " written." + alias;
+      const auto alias = "tally_" + sql_number(row.number("place")),
+                 expression = trusted_sql(row["expression"]);
+      if (!is_first) {
+        constraint.values += ", ";
+        constraint.conflict += " and ";
+      }
+      constraint.values += expression + " as " + alias;
+      constraint.conflict +=
+          "(" + expression + ") " + trusted_sql(row["conflicts"]) + " written." + alias;
     }
     return {};
   }
 
-  result<void> describe_triggers(database::session& session, const std::string& oid,
+  result<void> describe_triggers(database::session& session, std::uint64_t oid,
                                  local_table& table) const {
     TALLYMESH_TRY(
         const auto rows,
@@ -688,13 +702,13 @@ private:
 
   /// The output of values depends on these settings of the application's session. Each one
   /// costs time.
-  static std::string output_settings(const capture& source) {
+  static sql_fragment output_settings(const capture& source) {
     const auto has = [&](column_kind kind) {
       return std::ranges::any_of(source.columns, [&](const auto& column) {
         return column.kind == kind || column.kind == column_kind::other; // it can contain any
       });
     };
-    std::string all;
+    sql_fragment all;
     if (has(column_kind::datetime)) all += " set timezone = 'UTC'";
     if (has(column_kind::datetime) || has(column_kind::local_datetime)
         || has(column_kind::date))
@@ -707,7 +721,7 @@ private:
   }
 
   /// One parameter with a cell of each item.
-  static std::string bound_array(const auto& items, const auto& cell_of) {
+  static sql_fragment bound_array(const auto& items, const auto& cell_of) {
     using database::cell_type;
     std::string array;
     for (const auto& item : items) {
@@ -739,7 +753,7 @@ private:
   }
 
   const std::vector<std::string> search_path_;
-  const std::string user_; ///< quoted
+  const sql_fragment user_;
 };
 
 } // namespace

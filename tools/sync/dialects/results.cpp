@@ -43,7 +43,8 @@ bool text_row::is_true(std::string_view column) const {
   return text == "t" || text == "1";
 }
 
-result<std::vector<text_row>> rows_of(database::session& session, const std::string& query) {
+result<std::vector<text_row>> rows_of(database::session& session,
+                                      const database::sql_fragment& query) {
   std::vector<text_row> rows;
   TALLYMESH_CHECK(session.execute(query, [&](database::session::row row) {
     auto names = rows.empty() ? std::make_shared<const std::vector<std::string>>(
@@ -57,7 +58,7 @@ result<std::vector<text_row>> rows_of(database::session& session, const std::str
 }
 
 result<std::vector<std::string>> first_column_of(database::session& session,
-                                                 const std::string& query) {
+                                                 const database::sql_fragment& query) {
   std::vector<std::string> texts;
   TALLYMESH_CHECK(session.execute(query, [&](database::session::row row) {
     texts.emplace_back(row.values.front().value_or(""));

@@ -33,8 +33,9 @@ struct text_row {
   bool operator==(const text_row& other) const { return texts == other.texts; }
 };
 
-result<std::vector<text_row>> rows_of(database::session& session, const std::string& query);
+result<std::vector<text_row>> rows_of(database::session& session,
+                                      const database::sql_fragment& query);
 result<std::vector<std::string>> first_column_of(database::session& session,
-                                                 const std::string& query);
+                                                 const database::sql_fragment& query);
 
 } // namespace tallymesh::tally::sync

@@ -48,10 +48,10 @@ const std::string& sql_library::section(std::string_view name) const {
 }
 
 void sql_library::expand(std::string_view text, const sql_arguments& arguments,
-                         std::string& out) const {
+                         sql_fragment& out) const {
   for (auto at = text.find('{'); at != text.npos; at = text.find('{')) {
     const auto name = placeholder_at(text.substr(at));
-    out += text.substr(0, name.empty() ? at + 1 : at);
+    out += trusted_sql(text.substr(0, name.empty() ? at + 1 : at));
     text.remove_prefix(at + (name.empty() ? 1 : name.size() + 2));
     if (name.empty()) continue;
     if (const auto argument = std::ranges::find(arguments, name, &sql_argument::name);
@@ -62,11 +62,11 @@ void sql_library::expand(std::string_view text, const sql_arguments& arguments,
     else
       expand(section(name), arguments, out);
   }
-  out += text;
+  out += trusted_sql(text);
 }
 
-std::string sql_library::fill(std::string_view name, const sql_arguments& arguments) const {
-  std::string sql;
+sql_fragment sql_library::fill(std::string_view name, const sql_arguments& arguments) const {
+  sql_fragment sql;
   expand(section(name), arguments, sql);
   return sql;
 }
@@ -78,7 +78,7 @@ statements sql_library::script(std::string_view name, const sql_arguments& argum
     expand(rest.substr(0, length), arguments, all.emplace_back());
     rest.remove_prefix(std::min(length + 2, rest.size()));
   }
-  std::erase(all, "");
+  std::erase(all, sql_fragment());
   return all;
 }
 

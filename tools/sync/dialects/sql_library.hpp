@@ -2,6 +2,8 @@
 // without a section breaks an invariant. Pure; any thread.
 #pragma once
 
+#include "tools/tables/database/sql_fragment.hpp"
+
 #include <cstdint>
 #include <map>
 #include <span>
@@ -10,17 +12,20 @@
 
 namespace tallymesh::tally::sync {
 
-using statements = std::vector<std::string>;
+using database::bare_identifier, database::identifier, database::sql_boolean,
+    database::sql_fragment, database::sql_number, database::text_literal, database::trusted_sql;
 
-/// What a placeholder stands for. It is taken as SQL, so names and texts must be quoted.
+using statements = std::vector<sql_fragment>;
+
+/// What a placeholder stands for.
 struct sql_argument {
-  sql_argument(std::string_view placeholder, std::string text)
-      : name(placeholder), sql(std::move(text)) {}
+  sql_argument(std::string_view placeholder, sql_fragment fragment)
+      : name(placeholder), sql(std::move(fragment)) {}
   sql_argument(std::string_view placeholder, std::uint64_t number)
-      : name(placeholder), sql(std::to_string(number)) {}
+      : name(placeholder), sql(sql_number(number)) {}
 
   std::string_view name;
-  std::string sql;
+  sql_fragment sql;
 };
 using sql_arguments = std::vector<sql_argument>;
 
@@ -30,19 +35,20 @@ public:
   explicit sql_library(std::string_view folder);
 
   /// Adds a section whose text is not searched for placeholders.
-  void define(const std::string& name, std::string sql) { constants_[name] = std::move(sql); }
+  void define(const std::string& name, sql_fragment sql) { constants_[name] = std::move(sql); }
 
-  /// The section as one text.
-  std::string fill(std::string_view name, const sql_arguments& arguments = {}) const;
+  /// The section as one fragment.
+  sql_fragment fill(std::string_view name, const sql_arguments& arguments = {}) const;
   /// Its statements, without their semicolons. Empty ones are left out.
   statements script(std::string_view name, const sql_arguments& arguments = {}) const;
 
 private:
   void read(std::string_view file);
   const std::string& section(std::string_view name) const;
-  void expand(std::string_view text, const sql_arguments& arguments, std::string& out) const;
+  void expand(std::string_view text, const sql_arguments& arguments, sql_fragment& out) const;
 
-  std::map<std::string, std::string, std::less<>> sections_, constants_;
+  std::map<std::string, std::string, std::less<>> sections_;
+  std::map<std::string, sql_fragment, std::less<>> constants_;
 };
 
 struct sql_file {

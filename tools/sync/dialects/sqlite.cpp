@@ -8,6 +8,8 @@
 #include "messages/text/json_fields.hpp"
 #include "tools/sync/dialects/dialect.hpp"
 
+#include <algorithm>
+#include <array>
 #include <sys/stat.h>
 
 namespace tallymesh::tally::sync {
@@ -16,8 +18,8 @@ namespace {
 
 /// Of CREATE INDEX.
 struct index_text {
-  std::vector<std::string> parts; ///< without ASC and DESC
-  std::string predicate = "1";
+  std::vector<sql_fragment> parts; ///< without ASC and DESC
+  sql_fragment predicate = "1";
 };
 
 /// The length of the quoted name, text or comment at the start; otherwise 1.
@@ -31,33 +33,41 @@ std::size_t token_length(std::string_view sql) {
 }
 
 index_text parse_index(std::string_view sql) {
-  index_text index;
+  std::vector<std::string> parts;
   for (int depth = 0; !sql.empty();) {
     const auto token = sql.substr(0, token_length(sql));
     sql.remove_prefix(token.size());
     if (token == ")" && --depth == 0) break;
     if ((token == "(" && depth++ == 0) || (token == "," && depth == 1))
-      index.parts.emplace_back();
+      parts.emplace_back();
     else if (depth > 0)
-      index.parts.back() += token.starts_with("--") || token.starts_with("/*") ? " " : token;
+      parts.back() += token.starts_with("--") || token.starts_with("/*") ? " " : token;
   }
-  for (auto& part : index.parts) {
+  index_text index;
+  for (auto& part : parts) {
     part = trim(part);
     for (const std::string_view order : {" asc", " desc"})
       if (to_lower(part).ends_with(order)) part.resize(part.size() - order.size());
+    index.parts.push_back(trusted_sql(part));
   }
   if (const auto where = to_lower(sql).find("where"); where != sql.npos)
-    index.predicate = std::string(sql.substr(where + 5)) + "\n";
+    index.predicate = trusted_sql(sql.substr(where + 5)) + "\n";
   return index;
 }
 
 /// The value of an index's expression for the row "new".
-std::string of_new_row(const local_table& table, const std::string& expression) {
-  std::string columns = "1";
+sql_fragment of_new_row(const local_table& table, const sql_fragment& expression) {
+  sql_fragment columns = "1";
   for (const auto& column : table.columns)
-    if (to_lower(expression).find(to_lower(column.name)) != expression.npos)
+    if (to_lower(expression.text()).find(to_lower(column.name)) != std::string::npos)
       columns += ", new." + identifier(column.name) + " as " + identifier(column.name);
   return "(select " + expression + " from (select " + columns + "))";
+}
+
+/// Without an asterisk, the text cannot end the comment.
+sql_fragment block_comment(std::string text) {
+  std::ranges::replace(text, '*', '?');
+  return "/* " + trusted_sql(text) + " */";
 }
 
 /// RAISE(ROLLBACK, …) would end our whole transaction, instead of rejecting one row.
@@ -77,15 +87,15 @@ public:
     static_assert(contracts::max_key_fields == 8); // the columns of tally_replaced
   }
 
-  std::string row_json(const capture& source, const std::string& row) const override {
+  sql_fragment row_json(const capture& source, const sql_fragment& row) const override {
     const auto member = [&](const local_column& column) { return json_member(column, row); };
     return "('{' || " + join(source.columns, member, "\n    || ',' || ") + " || '}')";
   }
 
-  std::string sort_key(const local_column& column, const std::string& row) const override {
+  sql_fragment sort_key(const local_column& column, const sql_fragment& row) const override {
     return row + "." + identifier(column.name) + " collate binary";
   }
-  std::string tagged_value(const local_column& column) const override {
+  sql_fragment tagged_value(const local_column& column) const override {
     return fill("tagged_value", {{"value", identifier(column.name)}});
   }
 
@@ -97,14 +107,14 @@ public:
     TALLYMESH_TRY(const auto columns, rows_of(session, fill("describe_columns", arguments)));
     for (const auto& row : columns)
       found.columns.push_back({.name = row["name"],
-                               .type = row["type"],
+                               .type = trusted_sql(row["type"]),
                                .kind = column_kind::dynamic,
                                .is_generated = row.is_true("is_generated"),
                                .is_in_view = row.is_true("is_in_view"),
                                .is_nullable = row.is_true("is_nullable"),
                                .position = row["version"],
-                               .base_type = row["type"],
-                               .default_sql = row["default_sql"]});
+                               .base_type = trusted_sql(row["type"]),
+                               .default_sql = trusted_sql(row["default_sql"])});
     TALLYMESH_TRY(found.key, first_column_of(session, fill("primary_key", arguments)));
     TALLYMESH_CHECK(describe_unique_keys(session, arguments, found));
     TALLYMESH_TRY(const auto indexes, rows_of(session, fill("describe_indexes", arguments)));
@@ -148,7 +158,7 @@ public:
                         .on_update = action_named(row["on_update"])});
       // With the plus sign, the value is converted as for the parent's column.
       keys.back().parts.push_back({row["child_column"], row["parent_column"],
-                                   row.is_true("has_same_type") ? "=" : "= +"});
+                                   row.is_true("has_same_type") ? sql_fragment("=") : "= +"});
     }
     // SQLite takes a reference to a column that does not exist.
     std::erase_if(keys, [](const foreign_key& key) {
@@ -176,13 +186,14 @@ public:
             field.kind == int64 || field.kind == boolean ? "integer"
             : field.is_float()                           ? "real"
             : field.kind == bytes                        ? "blob"
-                                                         : "text",
+                                                         : sql_fragment("text"),
             column_kind::dynamic};
   }
 
-  std::string definition(const local_column& column) const override {
-    return identifier(column.name) + " " + column.type + (column.is_key ? " not null" : "")
-           + (column.comment.empty() ? "" : " /* " + column.comment + " */");
+  sql_fragment definition(const local_column& column) const override {
+    return identifier(column.name) + " " + column.type
+           + (column.is_key ? " not null" : sql_fragment())
+           + (column.comment.empty() ? "" : " " + block_comment(column.comment));
   }
 
   serial_plan plan_serial(const local_column&, serial_range range) const override {
@@ -193,7 +204,7 @@ public:
             "which leaves `serial` out of the contract"};
   }
 
-  std::string drop_index(const local_table&, const std::string& name) const override {
+  sql_fragment drop_index(const local_table&, const std::string& name) const override {
     return "drop index " + identifier(name);
   }
 
@@ -209,15 +220,16 @@ public:
       return std::to_string(source.table.find(column.name) - source.table.columns.data());
     };
     const auto stem =
-        trigger_name(source.table.name, join(definitions, &trigger_definition::body)
+        trigger_name(source.table.name, join(definitions, &trigger_definition::body).text()
                                             + join(source.columns, place_of));
     trigger_set all;
     for (const auto& [timing, action, body] : definitions) {
-      all.names.push_back(stem + "_" + timing + "_" + action);
-      all.create.push_back(fill("create_capture_trigger", {{"trigger", all.names.back()},
-                                                           {"event", timing + " " + action},
-                                                           {"table", source.table.sql_name},
-                                                           {"body", body}}));
+      all.names.push_back(stem + "_" + timing.text() + "_" + action.text());
+      all.create.push_back(
+          fill("create_capture_trigger", {{"trigger", bare_identifier(all.names.back())},
+                                          {"event", timing + " " + action},
+                                          {"table", source.table.sql_name},
+                                          {"body", body}}));
     }
     return all;
   }
@@ -253,8 +265,8 @@ public:
     if (triggers.empty()) return all;
     const auto add = [&](const std::string& definition) {
       constexpr std::string_view start = "create trigger ";
-      all.push_back(
-          fill("create_temporary_trigger", {{"definition", definition.substr(start.size())}}));
+      all.push_back(fill("create_temporary_trigger",
+                         {{"definition", trusted_sql(definition.substr(start.size()))}}));
     };
     for (const auto& trigger : triggers)
       add(without_rollback(trigger.definition));
@@ -265,17 +277,18 @@ public:
     TALLYMESH_TRY(const auto names, tables(session));
     for (const auto& name : names)
       if (name != "tally_replaced")
-        all.push_back(fill("count_deletes_of_table",
-                           {{"trigger", derived_name(name)}, {"table", table(name)}}));
+        all.push_back(
+            fill("count_deletes_of_table",
+                 {{"trigger", bare_identifier(derived_name(name))}, {"table", table(name)}}));
     return all;
   }
 
 private:
   struct trigger_definition {
-    std::string timing, action, body;
+    sql_fragment timing, action, body;
   };
 
-  std::string json_member(const local_column& column, const std::string& row) const {
+  sql_fragment json_member(const local_column& column, const sql_fragment& row) const {
     const auto value = row + "." + identifier(column.name);
     return fill("json_member",
                 {{"label", quoted(tallymesh::text::json_quoted(column.name) + ":")},
@@ -286,15 +299,15 @@ private:
 
   /// R7.8: the JSON of a row in the trigger of an update. The key comes first, and always
   /// stays.
-  std::string updated_row_json(const capture& source, const std::string& row) const {
+  sql_fragment updated_row_json(const capture& source, const sql_fragment& row) const {
     if (!source.omits_long_values) return row_json(source, row);
     const auto is_same = [&](const local_column& column) {
       return fill("is_same_value", {{"column", identifier(column.name)}});
     };
     const auto has_same_key = join(source.key().columns, is_same, " and ");
     const auto member = [&](const local_column& column) {
-      const auto json =
-          (&column == source.columns.data() ? "" : "',' || ") + json_member(column, row);
+      const auto json = (&column == source.columns.data() ? sql_fragment() : "',' || ")
+                        + json_member(column, row);
       return column.is_key || !column.can_be_long()
                  ? json
                  : fill("unless_long_and_unchanged", {{"column", identifier(column.name)},
@@ -305,13 +318,13 @@ private:
   }
 
   std::vector<trigger_definition> triggers_with_key(const capture& source) const {
-    std::vector<std::string> key, key_columns;
+    std::vector<sql_fragment> key, key_columns;
     for (const auto& column : source.columns)
       if (column.is_key) {
-        key_columns.push_back("k" + std::to_string(key.size()));
+        key_columns.push_back("k" + sql_number(key.size()));
         key.push_back(identifier(column.name));
       }
-    const auto in_row = [](const std::string& row, const std::vector<std::string>& names) {
+    const auto in_row = [](const sql_fragment& row, const std::vector<sql_fragment>& names) {
       return join(names, [&](const auto& name) { return row + "." + name; });
     };
     const auto& conflicts = source.table.conflicts;
@@ -342,7 +355,7 @@ private:
 
   std::vector<trigger_definition> triggers_without_key(const capture& source) const {
     std::vector<trigger_definition> all;
-    for (const std::string action : {"insert", "update", "delete"})
+    for (const auto& action : std::array<sql_fragment, 3>{"insert", "update", "delete"})
       all.push_back(
           {"after", action,
            fill("capture_change",
@@ -415,7 +428,7 @@ private:
     std::erase_if(table.unique_keys,
                   [](const auto& columns) { return std::ranges::count(columns, "") > 0; });
     // A trigger with an invalid condition would stop the application.
-    std::erase_if(table.conflicts, [&](const std::string& condition) {
+    std::erase_if(table.conflicts, [&](const sql_fragment& condition) {
       return !session.execute(fill("try_conflict_condition",
                                    {{"table", table.sql_name}, {"condition", condition}}));
     });

@@ -161,7 +161,7 @@ result<void> erased_rows::reopen(const row_key& key) {
                 state);
 }
 
-result<std::vector<erased_row>> erased_rows::read(const std::string& condition) {
+result<std::vector<erased_row>> erased_rows::read(const sql_fragment& condition) {
   TALLYMESH_TRY(const auto rows, ours_.select("read_erasures", {{"condition", condition}}));
   std::vector<erased_row> found;
   for (const auto& row : rows)

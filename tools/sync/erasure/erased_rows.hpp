@@ -99,7 +99,7 @@ public:
   /// needs the same work as an order. Within a transaction, or outside.
   result<void> reopen(const row_key& key);
 
-  result<std::vector<erased_row>> read(const std::string& condition);
+  result<std::vector<erased_row>> read(const sql_fragment& condition);
   result<std::vector<erased_row>> open_under(const std::set<row_key>& keys);
   result<std::vector<erased_row>> open_in(const table_binding& binding);
   result<void> save(const erased_row& row);

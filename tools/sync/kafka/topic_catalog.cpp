@@ -166,7 +166,7 @@ std::string topic_catalog::to_text() const {
     json::array columns;
     for (const auto& column : table.columns)
       columns.push_back({{"name", column.name},
-                         {"type", column.type},
+                         {"type", column.type.text()},
                          {"kind", static_cast<int>(column.kind)},
                          {"is_nullable", column.is_nullable},
                          {"choices", json::array(column.choices.begin(), column.choices.end())},
@@ -176,7 +176,7 @@ std::string topic_catalog::to_text() const {
     for (const auto& [column, time_ms] : seen.first_seen_ms)
       first_seen[column] = time_ms;
     all[name] = {
-        {"sql_name", table.sql_name},
+        {"sql_name", table.sql_name.text()},
         {"has_shards", seen.has_shards},
         {"partition_records", seen.partition_records},
         {"large_columns", json::array(seen.large_columns.begin(), seen.large_columns.end())},
@@ -198,16 +198,16 @@ void topic_catalog::start_survey(const std::string& remembered) {
   const auto all = parse_json(remembered);
   if (!all || !all->is_object()) return;
   for (const auto& [name, stored] : all->get_object()) {
-    local_table table{std::string(name), text_at(stored, "sql_name")};
+    local_table table{std::string(name), trusted_sql(text_at(stored, "sql_name"))};
     table.is_postgresql = flag_at(stored, "is_postgresql");
     table.key = client::texts_of(list_at(stored, "key"));
     if (!table.key.empty()) table.unique_keys = {table.key};
     for (const auto& column : list_at(stored, "columns"))
       table.columns.push_back({.name = text_at(column, "name"),
-                               .type = text_at(column, "type"),
+                               .type = trusted_sql(text_at(column, "type")),
                                .kind = static_cast<column_kind>(number_at(column, "kind")),
                                .is_nullable = flag_at(column, "is_nullable"),
-                               .base_type = text_at(column, "type"),
+                               .base_type = trusted_sql(text_at(column, "type")),
                                .choices = client::texts_of(list_at(column, "choices")),
                                .failed_precondition = text_at(column, "failed_precondition")});
     const auto large_columns = client::texts_of(list_at(stored, "large_columns"));
@@ -279,18 +279,20 @@ topic_catalog::each_row(const table_binding& binding,
   const auto columns = binding.columns();
   const auto selected = [&](const field_binding* shared) {
     const auto& column = shared->column;
-    const auto name = debezium::quoted_name(column.name, table.sql_name.front());
+    const auto name = debezium::quoted_name(column.name, table.sql_name.text().front());
     // Events also have ranges and types of extensions as texts. A cast would change an inet.
     if (table.is_postgresql && column.type == "longtext")
       return "case when " + name + " is not null then concat(" + name + ") end";
     // The connection refuses arrays, bits, NaN, and an hstore, which events have as JSON.
-    const bool needs_text = column.type.ends_with("[]") || column.type.starts_with("bit(")
-                            || column.type == "json" || shared->field->is_float();
+    const bool needs_text = column.type.text().ends_with("[]")
+                            || column.type.text().starts_with("bit(") || column.type == "json"
+                            || shared->field->is_float();
     return table.is_postgresql && needs_text ? "cast(" + name + " as text)" : name;
   };
   TALLYMESH_TRY(const auto password, database::password_in(password_file_));
   TALLYMESH_TRY(const auto link, database::connect(connection_, password));
-  TALLYMESH_CHECK(link->query("select " + join(columns, selected) + " from " + table.sql_name));
+  const auto query = "select " + join(columns, selected) + " from " + table.sql_name;
+  TALLYMESH_CHECK(link->query(query.text()));
   for (std::vector<database::cell> row(columns.size());;) {
     TALLYMESH_TRY(const bool has_row, link->next(row));
     if (!has_row) return {};

@@ -305,7 +305,7 @@ std::string irreversibility(const field_binding& binding) {
   if (rule.blank == configs::blank_as::missing) return "`blank` takes an empty text for NULL";
   const auto& column = binding.column;
   const auto is_declared = [&](std::string_view word) {
-    return column.type.find(word) != column.type.npos;
+    return column.type.text().find(word) != std::string::npos;
   };
   const bool holds_text =
       column.kind == column_kind::other || column.kind == column_kind::text
@@ -549,8 +549,8 @@ sql_arguments table_binding::arguments(const dialect& sql, sql_arguments more) c
 std::string table_binding::fingerprint() const {
   auto described = table.fingerprint;
   for (const auto& [field, rule, column, former] : fields) {
-    described += joined({field->name, column.name, column.type, column.position, rule.constant,
-                         rule.zone, std::to_string(rule.decimals)});
+    described += joined({field->name, column.name, column.type.text(), column.position,
+                         rule.constant, rule.zone, std::to_string(rule.decimals)});
     if (rule.values)
       for (const auto& [code, meaning] : *rule.values)
         described += code + "=" + meaning;
@@ -558,12 +558,12 @@ std::string table_binding::fingerprint() const {
   return derived_name(described);
 }
 
-std::string table_binding::key_condition(const dialect& sql, const value_map& key) const {
+sql_fragment table_binding::key_condition(const dialect& sql, const value_map& key) const {
   if (rules.is_keyless) return "false";
-  std::string all;
+  sql_fragment all;
   for (const auto& binding : fields)
     if (binding.column.is_key && !binding.column.name.empty())
-      all += (all.empty() ? "" : " and ") + identifier(binding.column.name) + " "
+      all += (all.empty() ? sql_fragment() : " and ") + identifier(binding.column.name) + " "
              + binding.column.equals + " " + sql.parameter(cell_for(binding, key));
   return all.empty() ? "true" : all;
 }
@@ -574,7 +574,7 @@ bool table_binding::is_logged(const row_key& key) const {
   return !values || may_store(*declared, account.actor(), *values);
 }
 
-std::string table_binding::logged_condition(const dialect& sql) const {
+sql_fragment table_binding::logged_condition(const dialect& sql) const {
   const auto* owner = receives ? column_of(rules.key.front()) : nullptr;
   if (owner == nullptr) return "true";
   const auto has_value = [&](const std::string& text) {

@@ -64,7 +64,7 @@ struct table_binding {
   /// L9: whether the row is sent from the log, and so is never written by the applier.
   bool is_logged(const row_key& key) const;
   /// L9: a condition that selects the rows that are sent.
-  std::string logged_condition(const dialect& sql) const;
+  sql_fragment logged_condition(const dialect& sql) const;
   /// The log shows of a deleted row only its replica identity, which need not have the column
   /// that names the owner. That does no harm if all rows that we send have the same value
   /// there. Returns that column in this case, and null otherwise.
@@ -109,7 +109,7 @@ struct table_binding {
   sql_arguments arguments(const dialect& sql, sql_arguments more = {}) const;
   /// A condition that selects the row with this key, and perhaps others that the database
   /// takes for equal. It selects none in a table without a key.
-  std::string key_condition(const dialect& sql, const value_map& key) const;
+  sql_fragment key_condition(const dialect& sql, const value_map& key) const;
   /// Changes whenever the shared values could have changed without an entry in the outbox.
   std::string fingerprint() const;
 };

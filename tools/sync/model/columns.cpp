@@ -115,7 +115,7 @@ column_fields recorded_columns(const table_state& state, const contracts::table&
 }
 
 static std::string type_digest(const local_column& column) {
-  return derived_name(column.base_type + joined(column.choices)
+  return derived_name(column.base_type.text() + joined(column.choices)
                       + (column.is_nullable ? "?" : ""));
 }
 

@@ -106,7 +106,7 @@ result<bool> correct(local_database& local, const plan& planned, const row_histo
 /// Otherwise the chain could get a corrected value ahead of the rest of its transaction.
 /// Nothing is joined if the only refused row is of an initial load, which is no transaction.
 result<std::uint64_t> take_corrections(local_database& local, const entry_decoder& decoder,
-                                       const std::string& failed) {
+                                       const sql_fragment& failed) {
   TALLYMESH_TRY(const auto causes,
                 local.select("refused_entries_of_rows", {{"condition", failed}}));
   std::vector<row_history> histories;

@@ -17,6 +17,6 @@ namespace tallymesh::tally::sync {
 /// Errors: those of unfinished_transactions::join; also refused, if the application has changed
 /// nothing.
 result<std::uint64_t> take_corrections(local_database& local, const entry_decoder& decoder,
-                                       const std::string& failed);
+                                       const sql_fragment& failed);
 
 } // namespace tallymesh::tally::sync

@@ -9,9 +9,9 @@ namespace {
 
 /// Conditions for entries of the outbox. Each has whole transactions.
 struct selected_entries {
-  std::string failed = "false", paused = "false";
+  sql_fragment failed = "false", paused = "false";
 
-  std::string either() const { return "(" + failed + " or " + paused + ")"; }
+  sql_fragment either() const { return "(" + failed + " or " + paused + ")"; }
 };
 
 result<selected_entries> entries_in(local_database& local, const selection& entries) {
@@ -100,7 +100,7 @@ result<decision_scope> scope_of(local_database& local, const entry_decoder* deco
   return found;
 }
 
-result<std::uint64_t> mark_entries(local_database& local, const std::string& condition,
+result<std::uint64_t> mark_entries(local_database& local, const sql_fragment& condition,
                                    decision choice) {
   TALLYMESH_TRY(
       const auto count,

@@ -31,7 +31,7 @@ result<void> count_rows(local_database& local, const table_binding& binding,
   const auto& sql = local.sql();
   const auto key_json = sql.row_json(binding.capture().key(), "tally_row");
   // `=` can take other keys for equal, and these can be in another part.
-  const auto count = [&](const std::string& condition, const auto& part) {
+  const auto count = [&](const sql_fragment& condition, const auto& part) {
     return local.each_row(
         "read_matching_rows",
         binding.arguments(sql, {{"row", key_json}, {"condition", condition}, {"lock", ""}}),

@@ -120,7 +120,7 @@ private:
 
 result<unfinished_transactions> unfinished_transactions::read(local_database& local,
                                                               const entry_decoder& decoder,
-                                                              const std::string& selection) {
+                                                              const sql_fragment& selection) {
   constexpr std::size_t entries_per_pass = 100'000;
   const auto& sql = local.sql();
   TALLYMESH_TRY(const bool has_parts, local.exists("has_split_transactions"));
@@ -237,10 +237,9 @@ result<void> unfinished_transactions::update(local_database& local, const ids& t
     TALLYMESH_CHECK(in_parts(group.second, [&](const auto& part) {
       return group.first == grouping::operation
                  ? mark("is_in_operations", {{"operations", sql.text_list(part)}})
-                 : mark(
-                     "is_in_transactions",
-                     {{"transactions", sql.text_list(part)},
-                      {"is_captured", group.first == grouping::captured ? "true" : "false"}});
+                 : mark("is_in_transactions",
+                        {{"transactions", sql.text_list(part)},
+                         {"is_captured", sql_boolean(group.first == grouping::captured)}});
     }));
   }
   return {};

@@ -36,7 +36,7 @@ public:
 
   /// `selection`: a condition for entries, each of which stands for its transaction.
   static result<unfinished_transactions>
-  read(local_database& local, const entry_decoder& decoder, const std::string& selection);
+  read(local_database& local, const entry_decoder& decoder, const sql_fragment& selection);
 
   const ids& selected() const { return selected_; }
   /// By the number of a selected entry that is refused or in conflict.

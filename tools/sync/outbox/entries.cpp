@@ -223,13 +223,13 @@ entry decode_entry(const outbox_row& stored, const table_binding* binding,
 }
 
 result<void> each_captured(local_database& local, const plan& planned,
-                           const std::string& condition,
+                           const sql_fragment& condition,
                            const std::function<void(const entry&)>& visit) {
   return each_entry(local, planned, "captured_keys", {{"condition", condition}}, visit);
 }
 
 result<applying::local_row> read_local_row(local_database& local, const table_binding& binding,
-                                           const row_key& key, const std::string& lock) {
+                                           const row_key& key, const sql_fragment& lock) {
   using applying::local_row;
   const auto values = key_values(*binding.declared, key);
   if (!values) return make_error(errc::refused, values.error().context);

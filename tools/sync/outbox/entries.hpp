@@ -31,7 +31,7 @@ inline std::string stored_key(const entry& change) {
 }
 /// Calls `visit` with number, action and keys of the captured entries that satisfy `condition`.
 result<void> each_captured(local_database& local, const plan& planned,
-                           const std::string& condition,
+                           const sql_fragment& condition,
                            const std::function<void(const entry&)>& visit);
 
 /// Whether an entry has this operation, which the chain has executed at this height.
@@ -56,6 +56,6 @@ result<std::set<row_key>> all_unsent(local_database& local, const plan& planned,
 /// Sets `state` and `values`. `lock`: the end of a SELECT, or empty. Errors: also refused, if
 /// the key does not fit its columns; overloaded, if the row is locked.
 result<applying::local_row> read_local_row(local_database& local, const table_binding& binding,
-                                           const row_key& key, const std::string& lock);
+                                           const row_key& key, const sql_fragment& lock);
 
 } // namespace tallymesh::tally::sync

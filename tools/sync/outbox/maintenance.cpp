@@ -180,7 +180,7 @@ result<void> remove_old_entries(local_database& local, const plan& planned, std:
   // While a split transaction is open, its sent parts must stay. They hold their rows, and a
   // discard builds their reversals from them.
   TALLYMESH_TRY(const bool has_parts, local.exists("has_split_transactions"));
-  const std::string removable = has_parts ? "is_split = 0" : "true";
+  const auto removable = has_parts ? sql_fragment("is_split = 0") : "true";
   TALLYMESH_TRY(const auto last,
                 local.number("height_after_first_entries", {{"height", height},
                                                             {"removable", removable},

@@ -14,7 +14,7 @@ result<std::vector<end_mark>> split_transactions::marks() {
   return *marks_;
 }
 
-std::string split_transactions::is_part_of(const end_mark& mark) const {
+sql_fragment split_transactions::is_part_of(const end_mark& mark) const {
   return local_.sql().fill("is_part_of", {{"transaction", local_.sql().text(mark.transaction)},
                                           {"last", mark.last_part}});
 }
@@ -35,14 +35,14 @@ result<std::optional<end_mark>> split_transactions::next() {
 }
 
 /// A list for SQL.
-std::string split_transactions::keyless_tables() const {
+sql_fragment split_transactions::keyless_tables() const {
   std::set<std::string> names{""};
   for (const auto& binding : plan_.tables)
     if (binding.rules.is_keyless) names.insert(binding.settings.local);
   return local_.sql().text_list(names);
 }
 
-std::string split_transactions::is_awaited_part_of(const end_mark& mark) const {
+sql_fragment split_transactions::is_awaited_part_of(const end_mark& mark) const {
   return local_.sql().fill("is_awaited_part",
                            {{"parts", is_part_of(mark)}, {"keyless", keyless_tables()}});
 }
@@ -109,7 +109,7 @@ result<void> split_transactions::split(const entry& first) {
   return local_.execute(
       "split_transaction",
       {{"transaction", sql.text(first.transaction)},
-       {"is_captured", first.is_captured ? "true" : "false"},
+       {"is_captured", sql_boolean(first.is_captured)},
        {"arguments", sql.text(R"({"id": ")" + whole_of(first, instance_) + "\"}")},
        {"mark_name", sql.text("$" + first.transaction)}});
 }

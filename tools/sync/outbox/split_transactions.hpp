@@ -38,10 +38,10 @@ public:
   /// Whether any part still lacks its outcome. Rows without a key do not count.
   result<bool> has_unfinished_keyed_parts(const end_mark& mark);
   /// A condition for the parts of its transaction.
-  std::string is_part_of(const end_mark& mark) const;
+  sql_fragment is_part_of(const end_mark& mark) const;
   /// A condition for the postponed parts that other parts must wait for. It leaves out the rows
   /// without a key. These wait for all other parts, so waiting for them would never end.
-  std::string is_awaited_part_of(const end_mark& mark) const;
+  sql_fragment is_awaited_part_of(const end_mark& mark) const;
 
   /// Within a transaction. All entries of the transaction that begins with this one become
   /// parts, also those that the sender has not read.
@@ -55,7 +55,7 @@ public:
   void forget() { marks_.reset(); }
 
 private:
-  std::string keyless_tables() const;
+  sql_fragment keyless_tables() const;
   result<void> name_counted_entries(const entry& first);
   result<void> finish(const end_mark& mark);
 

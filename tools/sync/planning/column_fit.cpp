@@ -13,8 +13,9 @@ bool is_among(field_kind kind, std::initializer_list<field_kind> kinds) {
 }
 
 bool is_declared(const local_column& column, std::initializer_list<std::string_view> words) {
-  return std::ranges::any_of(
-      words, [&](auto word) { return column.base_type.find(word) != std::string::npos; });
+  return std::ranges::any_of(words, [&](auto word) {
+    return column.base_type.text().find(word) != std::string::npos;
+  });
 }
 
 /// The least and the greatest value of an exact number, in units of the `scale`-th decimal.
@@ -82,7 +83,7 @@ std::int64_t text_length(const field& type) {
 bool text_takes_all(const dialect& sql, const local_column& column, const field& own,
                     const field& type) {
   using enum field_kind;
-  const auto& name = column.base_type;
+  const auto& name = column.base_type.text();
   if (own.kind == uuid || own.kind == one_of) return covers(own, type);
   const bool is_postgresql = sql.traits.product == database::product::postgresql;
   const bool has_any_character = is_among(type.kind, {text, json, one_of});
@@ -177,7 +178,7 @@ column_fit fit_of(const dialect& sql, const field_binding& shared) {
 
 std::string narrow_column_text(const table_binding& binding, const field_binding& shared) {
   return binding.settings.local + ": the column " + shared.column.name + " ("
-         + shared.column.type
+         + shared.column.type.text()
          + (!shared.field->needs_value() && !shared.column.is_nullable ? " not null" : "")
          + ") may reject or alter values of " + shared.field->type_text()
          + ", and such rows would wait";
@@ -186,8 +187,8 @@ std::string narrow_column_text(const table_binding& binding, const field_binding
 int second_digits(const dialect& sql, const local_column& column) {
   if (column.kind != column_kind::datetime && column.kind != column_kind::local_datetime)
     return 6;
-  const auto at = column.base_type.find('(');
-  if (at != std::string::npos) return column.base_type[at + 1] - '0';
+  const auto at = column.base_type.text().find('(');
+  if (at != std::string::npos) return column.base_type.text()[at + 1] - '0';
   return sql.traits.product == database::product::postgresql || column.base_type.empty() ? 6
                                                                                          : 0;
 }

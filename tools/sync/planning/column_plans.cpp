@@ -222,9 +222,10 @@ private:
   }
 
   std::string unsuitable_column_text(const field_binding& shared) const {
-    return "the column " + shared.column.name + " (" + shared.column.type
+    return "the column " + shared.column.name + " (" + shared.column.type.text()
            + ") cannot hold the values of " + shared.field->type_text() + "; give it the type "
-           + builder_.sql.column_for(declared_, *shared.field).type + ", or do not share it";
+           + builder_.sql.column_for(declared_, *shared.field).type.text()
+           + ", or do not share it";
   }
 
   /// If only one of column and field has a time zone, the conversion needs one from a person. A
@@ -330,7 +331,7 @@ private:
     for (const auto* part : binding_.columns()) // R7.10
       if (part->column.is_key
           && (part->column.kind == column_kind::other || part->field->is_float()
-              || part->column.base_type.starts_with("json")))
+              || part->column.base_type.text().starts_with("json")))
         return problem{problem::kind::key,
                        "its column " + part->column.name
                            + " has a type without exact equality, so it cannot be in `key`"};

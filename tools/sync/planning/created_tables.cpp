@@ -23,8 +23,8 @@ std::string label_text(const contracts::table& declared, std::string_view subjec
 }
 
 /// An application can write to a table that is no mirror, so it gets defaults and serial keys.
-std::string definition_of(const dialect& sql, const table_binding& binding,
-                          const field_binding& shared) {
+sql_fragment definition_of(const dialect& sql, const table_binding& binding,
+                           const field_binding& shared) {
   const auto& [field, rule, column, former] = shared;
   if (binding.settings.is_mirror()) return sql.definition(column);
   if (field->name == binding.declared->sql.serial && column.is_key)
@@ -47,9 +47,9 @@ statements comment_on(const dialect& sql, const local_table& table,
 /// The indexes of the contract whose fields all have columns: by name, the lists of these
 /// columns. The name is a digest of the table and the columns with their types, so an index
 /// that changes gets a new one.
-std::map<std::string, std::string> indexes_of(const dialect& sql,
-                                              const table_binding& binding) {
-  std::map<std::string, std::string> all;
+std::map<std::string, sql_fragment> indexes_of(const dialect& sql,
+                                               const table_binding& binding) {
+  std::map<std::string, sql_fragment> all;
   for (const auto& index : binding.declared->indexes) {
     std::vector<local_column> parts;
     for (const auto number : index)
@@ -57,7 +57,8 @@ std::map<std::string, std::string> indexes_of(const dialect& sql,
         parts.push_back(part->column);
     if (parts.size() != index.size()) continue;
     parts.resize(std::min(parts.size(), contracts::max_key_fields));
-    const auto types = join(parts, [](const auto& part) { return part.name + part.type; });
+    const auto types =
+        join(parts, [](const auto& part) { return part.name + part.type.text(); });
     all[derived_name(binding.settings.local + types)] =
         join(parts, [&](const auto& part) { return sql.index_part(part); });
   }
@@ -75,14 +76,14 @@ result<statements> create_service_tables(const dialect& sql,
     // A table with this name can be ours, because an interrupted set-up in MySQL leaves some
     // behind. If it has a column that our definition lacks, it is the application's.
     for (const auto& column : table.columns)
-      if (definition.front().find(column.name + " ") == std::string::npos)
+      if (definition.front().text().find(column.name + " ") == std::string::npos)
         return make_error(
             errc::bad_config,
             "tally sync needs the name " + name
                 + ", but the database has another table with this name; rename it");
     for (const auto& index : table.indexes)
-      std::erase_if(definition, [&](const std::string& statement) {
-        return statement.starts_with("create index " + index + " ");
+      std::erase_if(definition, [&](const sql_fragment& statement) {
+        return statement.text().starts_with("create index " + index + " ");
       });
     append(all, definition);
     append(all, sql.script("take_table", {{"table", table.sql_name}}));
@@ -112,12 +113,12 @@ field_binding with_adopted_column(const dialect& sql, const contracts::table& de
   constexpr std::int64_t float_limit = 1'000'000'000'000'000;
   if (added.column.kind == column_kind::dynamic && field.kind == contracts::field_kind::decimal
       && field.min > -float_limit && field.max < float_limit)
-    added.column.type = "numeric(15," + std::to_string(field.scale) + ")";
+    added.column.type = "numeric(15," + sql_number(field.scale) + ")";
   return added;
 }
 
-std::string add_column(const dialect& sql, const local_table& table,
-                       const local_column& column) {
+sql_fragment add_column(const dialect& sql, const local_table& table,
+                        const local_column& column) {
   return sql.fill("add_column",
                   {{"table", table.sql_name}, {"definition", sql.definition(column)}});
 }
@@ -135,12 +136,12 @@ static statements change_column(const dialect& sql, const local_table& table,
   const auto& type = wider.type;
   // R5.1: a person pastes these into a client.
   if (column.kind == column_kind::dynamic || sql.traits.product == database::product::sqlite
-      || !sql.is_safe_in_script(column.name + table.name + type))
+      || !sql.is_safe_in_script(column.name + table.name + type.text()))
     return {};
   // MODIFY drops what it does not repeat. Only MariaDB shows each default as SQL.
   const auto constant = constant_default(column);
   const bool is_sql = sql.traits.product == database::product::mariadb
-                      && sql.is_safe_in_script(column.default_sql);
+                      && sql.is_safe_in_script(column.default_sql.text());
   const auto preset = constant ? sql.quoted(*constant) : is_sql ? column.default_sql : "";
   const bool keeps_kind = type.empty() || wider.kind == column.kind;
   const sql_arguments arguments{
@@ -153,12 +154,13 @@ static statements change_column(const dialect& sql, const local_table& table,
            : sql.fill("convert_column",
                       {{"column", identifier(column.name)},
                        {"type", type},
-                       {"through", column.kind == column_kind::boolean ? "integer" : "text"}})},
+                       {"through", column.kind == column_kind::boolean ? sql_fragment("integer")
+                                                                       : "text"}})},
       {"attributes",
        (column.collation.empty() || !keeps_kind ? "" : " collate " + column.collation)
-           + (column.is_nullable || needs_null ? "" : " not null")
+           + (column.is_nullable || needs_null ? sql_fragment() : " not null")
            + (preset.empty() ? "" : " default " + preset)
-           + (column.is_serial ? " auto_increment" : "")
+           + (column.is_serial ? " auto_increment" : sql_fragment())
            + (column.comment.empty() || !sql.is_safe_in_script(column.comment)
                   ? ""
                   : " comment " + sql.quoted(column.comment))}};
@@ -179,11 +181,12 @@ static local_column wider_column(const dialect& sql, const table_binding& bindin
     return sql.column_for(*binding.declared,
                           contracts::decimal_field(contracts::max_long_digits, own.scale));
   auto wider = sql.column_for(*binding.declared, *field);
-  if (fit_of(sql, shared) == column_fit::narrow || !column.base_type.starts_with("timestamp"))
+  if (fit_of(sql, shared) == column_fit::narrow
+      || !column.base_type.text().starts_with("timestamp"))
     return wider;
   const bool is_zoned = column.kind == column_kind::datetime
                         && sql.traits.product == database::product::postgresql;
-  return {{}, is_zoned ? "timestamptz" : "timestamp(6)", column.kind};
+  return {{}, is_zoned ? sql_fragment("timestamptz") : "timestamp(6)", column.kind};
 }
 
 static void widen_column(const dialect& sql, const table_binding& binding,
@@ -195,7 +198,7 @@ static void widen_column(const dialect& sql, const table_binding& binding,
   auto wider = is_narrow ? wider_column(sql, binding, shared) : local_column();
   found.obstacles.push_back(narrow_column_text(binding, shared)
                             + (is_narrow && column.kind == column_kind::dynamic
-                                   ? ", unless it gets the type " + wider.type
+                                   ? ", unless it gets the type " + wider.type.text()
                                    : ""));
   if (is_narrow) found.narrow_columns.push_back(found.obstacles.back());
   if (is_narrow && !column.choices.empty() && field->kind == contracts::field_kind::one_of) {
@@ -264,7 +267,7 @@ set_up_step create_table(const dialect& sql, table_binding& binding) {
   for (const auto* field : in_declared_order(binding.declared->fields))
     if (const auto* shared = binding.column_of(field->name))
       table.columns.push_back(shared->column);
-  std::vector<std::string> parts;
+  std::vector<sql_fragment> parts;
   for (const auto* field : in_declared_order(binding.declared->fields))
     if (const auto* shared = binding.column_of(field->name))
       parts.push_back(definition_of(sql, binding, *shared));
@@ -274,7 +277,7 @@ set_up_step create_table(const dialect& sql, table_binding& binding) {
     parts.push_back("unique (" + identifier(serial->column.name)
                     + ")"); // the key also has the owner
   if (binding.settings.is_mirror())
-    parts.push_back("constraint " + derived_name(table.name) + " check ("
+    parts.push_back("constraint " + bare_identifier(derived_name(table.name)) + " check ("
                     + identifier(table.key.front()) + " is not null)");
   auto all =
       sql.script("create_table", {{"table", table.sql_name},
@@ -295,11 +298,11 @@ void plan_indexes(const dialect& sql, const table_binding& binding, plan& planne
   const auto& table = binding.table;
   for (const auto& [name, columns] : indexes_of(sql, binding))
     if (std::ranges::count(table.indexes, name) == 0)
-      planned.after_load.push_back(
-          {set_up_step::kind::alter_table,
-           "index " + table.name + " by " + columns,
-           {sql.fill("create_index",
-                     {{"index", name}, {"table", table.sql_name}, {"columns", columns}})}});
+      planned.after_load.push_back({set_up_step::kind::alter_table,
+                                    "index " + table.name + " by " + columns.text(),
+                                    {sql.fill("create_index", {{"index", bare_identifier(name)},
+                                                               {"table", table.sql_name},
+                                                               {"columns", columns}})}});
 }
 
 void plan_mirror_columns(const dialect& sql, table_binding& binding, plan& planned) {

@@ -18,8 +18,8 @@ field_binding with_adopted_column(const dialect& sql, const contracts::table& de
                                   const contracts::field& field);
 
 /// "alter table …"
-std::string add_column(const dialect& sql, const local_table& table,
-                       const local_column& column);
+sql_fragment add_column(const dialect& sql, const local_table& table,
+                        const local_column& column);
 
 /// What keeps rows of the chain out of the application's tables, and what a person can do.
 struct remedies {

@@ -77,13 +77,13 @@ bool refers_to(const table_binding& child, const table_binding& parent) {
   });
 }
 
-std::string load_order(const dialect& sql, const table_binding& binding) {
+sql_fragment load_order(const dialect& sql, const table_binding& binding) {
   if (refers_to(binding, binding)) return {};
-  std::vector<std::string> parts;
+  std::vector<sql_fragment> parts;
   for (const auto& field : binding.rules.key)
     if (const auto* shared = binding.column_of(field))
       parts.push_back(sql.sort_key(shared->column, "tally_row"));
-  std::erase(parts, "");
+  std::erase(parts, sql_fragment());
   return parts.empty() ? "" : "order by " + join(parts, std::identity());
 }
 
@@ -115,7 +115,7 @@ result<std::string> script_of(const dialect& sql, const plan& planned) {
                           "the client of the database could misread the name "
                               + configs::in_quotes(column.name) + " of " + binding.table.name
                               + " in a script; let `tally sync run` do the set-up");
-  auto script = sql.fill("script_start") + "\n";
+  auto script = sql.fill("script_start").text() + "\n";
   const auto add = [&](const set_up_step& step) {
     if (step.action == set_up_step::kind::read_rows
         || (planned.log.has_state_file && step.is_for_our_tables()))

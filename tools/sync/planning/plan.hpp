@@ -99,8 +99,8 @@ struct plan {
   std::uint64_t height = 0;        ///< the contracts are not older
   std::set<std::string> receivers; ///< tables of the chain, also those with a problem
 
-  std::set<std::string> grants;       ///< an administrator must run these before anything works
-  std::set<std::string> later_grants; ///< without these, only some rows are rejected
+  std::set<sql_fragment> grants; ///< an administrator must run these before anything works
+  std::set<sql_fragment> later_grants; ///< without these, only some rows are rejected
   std::vector<set_up_step> set_up;
   std::vector<set_up_step>
       with_load; ///< changes of mirrors, in the transaction that fills them
@@ -141,7 +141,7 @@ bool refers_to(const table_binding& child, const table_binding& parent);
 
 /// The end of a SELECT from tally_row. Nodes store ascending keys faster. A table that refers
 /// to itself keeps its order, in which parents usually come first.
-std::string load_order(const dialect& sql, const table_binding& binding);
+sql_fragment load_order(const dialect& sql, const table_binding& binding);
 
 /// Sorts each table behind those that it refers to. Tables that refer to each other have the
 /// same rank.

@@ -82,11 +82,11 @@ set_up_step remove_triggers(const settings& file, const dialect& sql,
   for (const auto& column : table.columns)
     if (!column.sequence.empty() && file.range.step > 1
         && column.generator.increment == file.range.step)
-      step.description += ", and leave its sequence with the increment "
-                          + std::to_string(file.range.step)
-                          + ". To change that, run: alter sequence " + column.sequence
-                          + " increment by 1; select setval(" + sql.quoted(column.sequence)
-                          + ", max(" + identifier(column.name) + ")) from " + table.sql_name;
+      step.description +=
+          ", and leave its sequence with the increment " + std::to_string(file.range.step)
+          + ". To change that, run: alter sequence " + column.sequence.text()
+          + " increment by 1; select setval(" + sql.quoted(column.sequence.text()).text()
+          + ", max(" + identifier(column.name).text() + ")) from " + table.sql_name.text();
   return step;
 }
 
@@ -156,7 +156,8 @@ void add_link(table_binding& child, std::vector<std::string> from, table_binding
 
 /// By the foreign keys of the database, and the references of the contract.
 void link_tables(plan& planned) {
-  std::map<std::string, table_binding*> by_sql_name, by_chain, mirrors;
+  std::map<sql_fragment, table_binding*> by_sql_name;
+  std::map<std::string, table_binding*> by_chain, mirrors;
   std::vector<table_binding*> all;
   for (auto* tables : {&planned.blocked, &planned.tables})
     for (auto& binding : *tables)
@@ -224,8 +225,8 @@ void plan_end_of_sending(plan_builder& builder, const std::string& table) {
 /// is not in the plan, so new triggers of its ancestors would miss the cascades in it. These
 /// tables keep their present triggers. Returns their SQL names, with those of the blocked
 /// tables.
-std::set<std::string> ancestors_of_blocked_tables(const plan& planned) {
-  std::set<std::string> found;
+std::set<sql_fragment> ancestors_of_blocked_tables(const plan& planned) {
+  std::set<sql_fragment> found;
   for (const auto& binding : planned.blocked)
     if (binding.settings.sends()) found.insert(binding.table.sql_name);
   for (std::size_t known = 0; std::exchange(known, found.size()) < found.size();)
@@ -253,7 +254,7 @@ void plan_all_triggers(plan_builder& builder) {
   // dropped, a child can have missed changes, so they become part of its fingerprint.
   std::map<std::string, std::string> triggers_of_parents;
   const auto kept = builder.sql.traits.captures_cascades
-                        ? std::set<std::string>()
+                        ? std::set<sql_fragment>()
                         : ancestors_of_blocked_tables(builder.out);
   for (const auto& source : sources) {
     for (const bool is_delete : {false, true})
@@ -325,7 +326,7 @@ void plan_backfill(plan_builder& builder, const table_binding& binding,
   const auto preset = constant_default(column);
   const bool skips_default = preset && is_listed(builder.file.joined, binding.contract->name)
                              && column.kind != column_kind::other
-                             && !column.base_type.starts_with("json");
+                             && !column.base_type.text().starts_with("json");
   const auto exception = skips_default
                              ? sql.fill("is_not_default", {{"column", identifier(column.name)},
                                                            {"default", sql.text(*preset)}})
@@ -383,7 +384,7 @@ void plan_grants(plan_builder& builder) {
   for_keys.erase("");
   for (const auto& grant : planned.later_grants)
     planned.notes.push_back("some changes of the chain wait until an administrator runs: "
-                            + grant);
+                            + grant.text());
   if (!rights.limitation.empty()
       && !std::ranges::all_of(builder.file.tables, &table_settings::is_mirror))
     planned.notes.push_back(rights.limitation);
@@ -402,7 +403,7 @@ void plan_transactions(plan_builder& builder) {
   planned.without_transactions =
       "partners can see parts of a transaction in " + join(names, std::identity())
       + (planned.is_atomic
-             ? ": they go statement by statement, until an administrator runs: " + grant
+             ? ": they go statement by statement, until an administrator runs: " + grant.text()
              : ": they go row by row, because the file has atomic = false");
   planned.notes.push_back(planned.without_transactions);
 }
@@ -451,7 +452,7 @@ void set_versions(plan& planned, const client::session& session) {
   // A load keeps the mirrors while they have lost rows (R4.5). If a person gives these up
   // during such a load, its version must not count as loaded afterwards.
   const auto account = account_identity(session) + (planned.keeps_lost_rows ? " lost" : "");
-  auto loaded = account + joined(planned.emptied);
+  auto loaded = account + join(planned.emptied, &sql_fragment::text);
   auto all = planned.why_incomplete({}) + (planned.acts_as_replica ? "replica" : "")
              + std::to_string(session.recoveries.size());
   all +=
@@ -463,7 +464,8 @@ void set_versions(plan& planned, const client::session& session) {
                      + binding.settings.local + (binding.settings.keeps_history ? "+" : "")
                      + joined(binding.own_values);
     for (const auto& [field, rule, column, former] : binding.fields)
-      described += joined({field->name, column.name, column.type, rule.constant, rule.zone});
+      described +=
+          joined({field->name, column.name, column.type.text(), rule.constant, rule.zone});
     binding.load_version = derived_name(described);
     (binding.receives ? loaded : all) += binding.load_version;
     all += binding.contract->source.hex() + (binding.range ? "serial" : "")
@@ -568,8 +570,9 @@ std::vector<set_up_step> plan_write_guards(const dialect& sql, const catalog_sna
       is_complete = is_complete && is_listed(table.write_guards, guard + event);
     if (table.columns.empty() || (is_needed ? is_complete : table.write_guards.empty()))
       continue;
-    const sql_arguments arguments{
-        {"guard", guard}, {"function", sql.table(guard)}, {"table", table.sql_name}};
+    const sql_arguments arguments{{"guard", bare_identifier(guard)},
+                                  {"function", sql.table(guard)},
+                                  {"table", table.sql_name}};
     auto all = sql.script("drop_write_guard", arguments);
     if (is_needed) append(all, sql.script("create_write_guard", arguments));
     steps.push_back({step_kind::replace_triggers,
@@ -584,7 +587,7 @@ std::vector<set_up_step> plan_removal(const settings& file, const dialect& sql,
                                       bool with_mirrors) {
   std::vector<set_up_step> steps;
   if (!state.is_set_up()) return steps; // tables with our names can be the application's
-  const auto drop = [&](const std::string& name, const std::string& sql_name) {
+  const auto drop = [&](const std::string& name, const sql_fragment& sql_name) {
     steps.push_back({step_kind::drop_tables, "drop " + name,
                      sql.script("drop_table", {{"table", sql_name}})});
   };

@@ -76,7 +76,7 @@ void plan_publication(plan_builder& builder, const std::string& name, bool is_fo
   const auto& log = builder.input.catalog.log;
   const auto* present = log.publications.contains(name) ? &log.publications.at(name) : nullptr;
   const bool is_usable = present != nullptr && present->is_intact;
-  std::vector<std::string> added;
+  std::vector<sql_fragment> added;
   auto dropped = is_usable ? present->tables : decltype(present->tables)();
   bool is_allowed = (present == nullptr || present->may_alter) && (is_usable || log.may_create);
   for (auto& binding : builder.out.tables) {
@@ -98,7 +98,7 @@ void plan_publication(plan_builder& builder, const std::string& name, bool is_fo
            && (is_for_inserts || !log.tables.contains(table.first)
                || !would_refuse_writes(log.tables.at(table.first)));
   });
-  const auto fill = [&](const char* section, const std::string& tables) {
+  const auto fill = [&](const char* section, const sql_fragment& tables) {
     return sql.fill(
         section,
         {{"publication", identifier(name)},
@@ -109,13 +109,14 @@ void plan_publication(plan_builder& builder, const std::string& name, bool is_fo
   };
   const auto former = join(dropped, [](const auto& table) { return table.first; });
   if (!dropped.empty())
-    publish(builder, present->may_alter, "stop publishing " + former,
+    publish(builder, present->may_alter, "stop publishing " + former.text(),
             {fill("drop_from_publication", former)});
   if (is_usable || !added.empty()) builder.out.log.publications.push_back(name);
   if (added.empty()) return;
-  statements all{fill(is_usable ? "add_to_publication" : "create_publication", joined(added))};
+  const auto names = join(added, std::identity());
+  statements all{fill(is_usable ? "add_to_publication" : "create_publication", names)};
   if (present != nullptr && !is_usable) all.insert(all.begin(), fill("drop_publication", ""));
-  publish(builder, is_allowed, "publish the changes of " + joined(added) + " as " + name,
+  publish(builder, is_allowed, "publish the changes of " + names.text() + " as " + name,
           std::move(all));
 }
 
@@ -274,7 +275,7 @@ std::vector<set_up_step> plan_log_removal(const dialect& sql, const sync_state& 
       steps.push_back({set_up_step::kind::publish, "drop the publication " + name, {drop}});
     else
       steps.push_back({set_up_step::kind::record,
-                       "leave the publication " + name + ". Its owner can run: " + drop,
+                       "leave the publication " + name + ". Its owner can run: " + drop.text(),
                        {}});
   }
   return steps;

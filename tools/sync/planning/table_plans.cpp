@@ -61,9 +61,9 @@ private:
   void note(const std::string& text) { builder_.note(binding_, text); }
 
   void register_as(table_role role) {
-    builder_.record(
-        name_, table_events::registered{role, binding_.settings.chain, binding_.table.sql_name,
-                                        builder_.input.now_ms, binding_.settings.sends()});
+    builder_.record(name_, table_events::registered{
+                               role, binding_.settings.chain, binding_.table.sql_name.text(),
+                               builder_.input.now_ms, binding_.settings.sends()});
   }
 
   /// R2.9. The inbox needs only keys and names of fields, so it can hold the changes of a table
@@ -222,7 +222,7 @@ private:
                                 ? ". Enable them without ALWAYS or REPLICA, or use triggers "
                                   "for the capture"
                                 : ". An administrator can switch them off for us: "
-                                      + rights.replica_grant)};
+                                      + rights.replica_grant.text())};
     if (unlisted.empty()) {
       if (!firing.empty())
         note("these triggers fire for changes of the chain: " + names(firing));
@@ -394,15 +394,15 @@ private:
   first_problem check_table() {
     const auto& table = binding_.table;
     if (const auto& known = state().sql_name; // for a topic, K11 applies
-        !builder_.file.kafka && !known.empty() && known != table.sql_name)
+        !builder_.file.kafka && !known.empty() && known != table.sql_name.text())
       return problem{foreign_table, "this name meant " + known + ", and now means "
-                                        + table.sql_name + "; rename one of them"};
+                                        + table.sql_name.text() + "; rename one of them"};
     if (const auto& grant = binding_.is_written() ? table.write_grant : table.read_grant;
         !grant.empty() && was_loaded() && (!binding_.receives || state().receives_from)) {
       out_.later_grants.insert(grant);
       return problem{missing_grant,
                      "the user of the database has lost a right; an administrator can run: "
-                         + grant};
+                         + grant.text()};
     }
     if (!table.failed_precondition.empty())
       return problem{unsupported_table, table.failed_precondition};
@@ -415,7 +415,7 @@ private:
                      "them. If you trust that user, ",
                      "functions = [" + join(functions, text::json_quoted) + "]"};
     }
-    const auto is_captured = [&](const std::string& sql_name) {
+    const auto is_captured = [&](const sql_fragment& sql_name) {
       return std::ranges::any_of(builder_.tables, [&](const auto& other) {
         return other.sends() && sql_.table(other.local) == sql_name;
       });
@@ -427,7 +427,7 @@ private:
         return problem{dependent_object,
                        "its foreign key " + reference.name
                            + " changes rows without firing triggers; share "
-                           + reference.parent_table
+                           + reference.parent_table.text()
                            + " too, or use RESTRICT instead of CASCADE or SET NULL"};
     return {};
   }

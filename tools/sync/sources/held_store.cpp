@@ -272,7 +272,8 @@ result<void> held_store::start_over(bool has_lost_rows) {
   TALLYMESH_CHECK(drop_staged());
   const auto drop_rows = [&]() -> result<void> {
     TALLYMESH_CHECK(ours_.execute(
-        "drop_doubtful_rows", {{"condition", has_lost_rows ? "erased_key is null" : "true"}}));
+        "drop_doubtful_rows",
+        {{"condition", has_lost_rows ? sql_fragment("erased_key is null") : "true"}}));
     return ours_.set_state({{state_key::held_digest, has_lost_rows ? "lost" : nothing_held}});
   };
   TALLYMESH_CHECK(ours_.transaction(drop_rows));
@@ -292,12 +293,11 @@ result<void> held_store::correct_origin(const row_key& key, const row_key& forme
                                         const row_key& origin, std::uint64_t height) {
   const auto& sql = ours_.sql();
   return ours_.transaction([&] {
-    return ours_.execute(
-        "correct_origin",
-        {{"key", sql.text(key.to_text())},
-         {"former", sql.text(former.to_text())},
-         {"origin", origin.empty() ? std::string("null") : sql.text(origin.to_text())},
-         {"height", height}});
+    return ours_.execute("correct_origin",
+                         {{"key", sql.text(key.to_text())},
+                          {"former", sql.text(former.to_text())},
+                          {"origin", origin.empty() ? "null" : sql.text(origin.to_text())},
+                          {"height", height}});
   });
 }
 

@@ -93,7 +93,7 @@ for update
 -- name: overriding
 -- name: readable
 -- name: bytes_literal
-x'{digits}'
+x{digits}
 -- name: relax_conversions
 -- name: restore_conversions
 -- name: pass_key

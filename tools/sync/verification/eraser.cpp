@@ -131,7 +131,7 @@ result<bool> eraser::examine(erased_row& row, const sync_state& state) {
 /// Reads the local row under the order's present key, and returns those of its values that must
 /// go.
 result<eraser::sight> eraser::inspect_row(const erased_row& row, const table_binding& binding,
-                                          local_database& local, const std::string& lock) {
+                                          local_database& local, const sql_fragment& lock) {
   const auto found = read_local_row(local, binding, row.local_key, lock);
   if (!found && found.error().code != errc::refused) return found.error();
   sight seen{row.local_key};

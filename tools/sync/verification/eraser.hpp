@@ -51,7 +51,7 @@ private:
   result<bool> purge_table(erased_row& row, const table_binding& binding, const sight& seen);
 
   result<sight> inspect_row(const erased_row& row, const table_binding& binding,
-                            local_database& local, const std::string& lock = "");
+                            local_database& local, const sql_fragment& lock = "");
   result<void> purge_undo(const erased_row& row, const table_binding* binding);
   result<void> purge_records(const erased_row& row);
   result<bool> purge_old_pages();

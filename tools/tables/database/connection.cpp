@@ -33,32 +33,7 @@ std::optional<std::string_view> session::row::operator[](std::string_view name) 
   return values[column - names.begin()];
 }
 
-/// The marker of a value: NUL, the kind, the length, a colon and the content. With the length,
-/// the content needs no escapes, and can have NUL itself.
-static std::string bound(char kind, std::string_view content) {
-  return (std::string{'\0', kind} + std::to_string(content.size()) + ":").append(content);
-}
-
-std::string bound_text(std::string_view content) { return bound('t', content); }
-std::string bound_bytes(std::string_view raw) { return bound('b', raw); }
-
-std::string with_placeholders(std::string_view statement,
-                              const std::function<std::string(parameter)>& placeholder) {
-  std::string sql;
-  for (auto at = statement.find('\0'); at != statement.npos; at = statement.find('\0')) {
-    const auto colon = statement.find(':', at);
-    std::size_t size = 0;
-    TALLYMESH_INVARIANT(colon != statement.npos && colon > at + 2);
-    std::from_chars(&statement[at + 2], &statement[colon], size);
-    TALLYMESH_INVARIANT(size < statement.size() - colon);
-    sql.append(statement.substr(0, at)) +=
-        placeholder({statement.substr(colon + 1, size), statement[at + 1] == 'b'});
-    statement.remove_prefix(colon + 1 + size);
-  }
-  return sql.append(statement);
-}
-
-result<void> session::execute_all(std::span<const std::string> statements) {
+result<void> session::execute_all(std::span<const sql_fragment> statements) {
   for (const auto& statement : statements) {
     TALLYMESH_CHECK(execute(statement));
   }

@@ -228,13 +228,13 @@ public:
     return mariadb_connection(link_.get()) != 0 ? product::mariadb : product::mysql;
   }
 
-  result<std::uint64_t> execute(const std::string& sql,
+  result<std::uint64_t> execute(const sql_fragment& sql,
                                 const row_visitor& visit = {}) override {
     if (sql.size() + 2 > max_statement_bytes)
       return statement_failed("54000", "the row is larger than max_allowed_packet allows");
-    if (sql.find('\0') != sql.npos) return execute_with_values(sql, visit);
+    if (sql.has_values()) return execute_with_values(sql, visit);
     const auto sent = with_backticks(sql);
-    if (mysql_real_query(link_.get(), sent.data(), sent.size()) != 0) return failure();
+    if (mysql_real_query(link_.get(), sent.text().data(), sent.size()) != 0) return failure();
     if (mysql_field_count(link_.get()) == 0) return mysql_affected_rows(link_.get());
     const handle<MYSQL_RES, mysql_free_result> found(mysql_use_result(link_.get()));
     if (!found) return failure();
@@ -254,16 +254,17 @@ public:
   }
 
 private:
-  result<std::uint64_t> execute_with_values(const std::string& statement,
+  result<std::uint64_t> execute_with_values(const sql_fragment& statement,
                                             const row_visitor& visit) {
     std::vector<MYSQL_BIND> parameters;
-    const auto sql = with_placeholders(statement, [&](parameter value) {
+    const auto sent = statement.with_placeholders([&](parameter value) -> sql_fragment {
       auto& bound = parameters.emplace_back();
       bound.buffer_type = value.is_bytes ? MYSQL_TYPE_BLOB : MYSQL_TYPE_STRING;
       bound.buffer = const_cast<char*>(value.content.data());
       bound.buffer_length = value.content.size();
       return "?";
     });
+    const auto& sql = sent.text();
     const handle<MYSQL_STMT, mysql_stmt_close> prepared(mysql_stmt_init(link_.get()));
     if (!prepared) return failure();
     const auto count = static_cast<unsigned>(parameters.size());
@@ -438,13 +439,12 @@ result<std::unique_ptr<session>> open_mariadb(std::string_view settings,
       "NO_ENGINE_SUBSTITUTION', innodb_lock_wait_timeout = 2, lock_wait_timeout = 2"));
   // Limits that are meant for applications would end each attempt of a load at the same row.
   TALLYMESH_CHECK(opened->execute(
-      std::string(
-          "set wait_timeout = 2147483, net_read_timeout = 3600, net_write_timeout = 3600,"
-          " sql_safe_updates = 0, sql_big_selects = 1, ")
+      "set wait_timeout = 2147483, net_read_timeout = 3600, net_write_timeout = 3600,"
+      " sql_safe_updates = 0, sql_big_selects = 1, "
       + (opened->kind() == product::mariadb
              ? "max_statement_time = 0, idle_transaction_timeout = 0,"
                " idle_readonly_transaction_timeout = 0, idle_write_transaction_timeout = 0"
-             : "max_execution_time = 0")));
+             : sql_fragment("max_execution_time = 0"))));
   TALLYMESH_CHECK(opened->execute("set session transaction isolation level read committed"));
   // In strict mode, InnoDB would refuse to create a table with 200 texts. MySQL needs a
   // privilege for this setting, so an error is ignored.
@@ -452,10 +452,11 @@ result<std::unique_ptr<session>> open_mariadb(std::string_view settings,
   return std::unique_ptr<session>(std::move(opened));
 }
 
-std::string with_backticks(std::string_view sql) {
+sql_fragment with_backticks(const sql_fragment& statement) {
+  const std::string_view sql = statement.text();
   if (!sql.starts_with("create ") && !sql.starts_with("alter ") && !sql.starts_with("drop ")
       && !sql.starts_with("grant "))
-    return std::string(sql);
+    return statement;
   std::string written;
   char quote = 0; // that is open
   for (std::size_t i = 0; i < sql.size(); ++i) {
@@ -471,7 +472,7 @@ std::string with_backticks(std::string_view sql) {
       written += c;
     }
   }
-  return written;
+  return trusted_sql(written);
 }
 
 } // namespace tallymesh::tally::database

@@ -194,17 +194,17 @@ error pg_failure(const PGconn* link, const PGresult* answer) {
 }
 
 /// For sessions and replication, so that both have the same texts.
-const std::string pg_output_settings =
+const sql_fragment pg_output_settings =
     "set TimeZone = 'UTC'; set DateStyle = 'ISO, YMD'; set extra_float_digits = 3;"
     "set bytea_output = 'hex'; set IntervalStyle = 'postgres'; set lc_monetary = 'C';"
     "set standard_conforming_strings = on; set tcp_keepalives_idle = 30;";
 
 /// Limits that are meant for applications would end each attempt of a load at the same row.
-std::string without_timeouts(const PGconn* link) {
+sql_fragment without_timeouts(const PGconn* link) {
   const auto version = PQserverVersion(link) / 10'000;
-  return std::string("set statement_timeout = 0; set idle_in_transaction_session_timeout = 0;")
-         + (version >= 14 ? "set idle_session_timeout = 0;" : "")
-         + (version >= 17 ? "set transaction_timeout = 0;" : "");
+  return "set statement_timeout = 0; set idle_in_transaction_session_timeout = 0;"
+         + (version >= 14 ? "set idle_session_timeout = 0;" : sql_fragment())
+         + (version >= 17 ? "set transaction_timeout = 0;" : sql_fragment());
 }
 
 class postgresql_session final : public session {
@@ -216,15 +216,15 @@ public:
 
   product kind() const override { return product::postgresql; }
 
-  result<std::uint64_t> execute(const std::string& sql, const row_visitor& visit) override {
-    const bool has_values = sql.find('\0') != sql.npos;
-    if (has_values ? !send_with_values(sql) : PQsendQuery(link_.get(), sql.c_str()) == 0)
+  result<std::uint64_t> execute(const sql_fragment& sql, const row_visitor& visit) override {
+    if (sql.has_values() ? !send_with_values(sql)
+                         : PQsendQuery(link_.get(), sql.text().c_str()) == 0)
       return failure(nullptr);
     if (visit) PQsetSingleRowMode(link_.get());
     return finish(visit);
   }
 
-  result<void> execute_all(std::span<const std::string> statements) override {
+  result<void> execute_all(std::span<const sql_fragment> statements) override {
     if (PQenterPipelineMode(link_.get()) == 0
         || !std::ranges::all_of(statements,
                                 [&](const auto& sql) { return send_with_values(sql); })
@@ -238,8 +238,8 @@ public:
     return first_error;
   }
 
-  result<void> copy(const std::string& sql, std::string_view lines) override {
-    const pg_result started(PQexec(link_.get(), sql.c_str()));
+  result<void> copy(const sql_fragment& sql, std::string_view lines) override {
+    const pg_result started(PQexec(link_.get(), sql.text().c_str()));
     if (PQresultStatus(started.get()) != PGRES_COPY_IN) return failure(started.get());
     if (PQputCopyData(link_.get(), lines.data(), static_cast<int>(lines.size())) != 1
         || PQputCopyEnd(link_.get(), nullptr) != 1)
@@ -250,18 +250,18 @@ public:
 
 private:
   /// The parameters have no types, so the server reads them like literals.
-  bool send_with_values(const std::string& statement) {
+  bool send_with_values(const sql_fragment& statement) {
     std::vector<std::string> values;
-    const auto sql = with_placeholders(statement, [&](parameter value) {
+    const auto sql = statement.with_placeholders([&](parameter value) {
       values.push_back(value.is_bytes ? "\\x" + to_hex(as_bytes(value.content))
                                       : std::string(value.content));
-      return "$" + std::to_string(values.size());
+      return "$" + sql_number(values.size());
     });
     std::vector<const char*> texts;
     for (const auto& value : values)
       texts.push_back(value.c_str());
-    return PQsendQueryParams(link_.get(), sql.c_str(), static_cast<int>(texts.size()), nullptr,
-                             texts.data(), nullptr, nullptr, 0)
+    return PQsendQueryParams(link_.get(), sql.text().c_str(), static_cast<int>(texts.size()),
+                             nullptr, texts.data(), nullptr, nullptr, 0)
            == 1;
   }
 
@@ -297,9 +297,10 @@ class postgresql_replication final : public replication_link {
 public:
   explicit postgresql_replication(handle<PGconn, PQfinish> link) : link_(std::move(link)) {}
 
-  result<void> begin_command(const std::string& command) override {
-    return PQsendQuery(link_.get(), command.c_str()) == 1 ? result<void>()
-                                                          : pg_failure(link_.get(), nullptr);
+  result<void> begin_command(const sql_fragment& command) override {
+    return PQsendQuery(link_.get(), command.text().c_str()) == 1
+               ? result<void>()
+               : pg_failure(link_.get(), nullptr);
   }
 
   result<std::optional<std::vector<std::string>>>
@@ -461,7 +462,7 @@ open_postgresql_replication(std::string_view settings, const std::string& passwo
   // is fixed, because the texts of some types depend on it.
   const auto script = without_timeouts(link.get()) + pg_output_settings
                       + "set lock_timeout = 0; set search_path = pg_catalog, pg_temp";
-  if (const pg_result answer(PQexec(link.get(), script.c_str()));
+  if (const pg_result answer(PQexec(link.get(), script.text().c_str()));
       PQresultStatus(answer.get()) != PGRES_COMMAND_OK)
     return pg_failure(link.get(), answer.get());
   return std::unique_ptr<replication_link>(

@@ -21,7 +21,7 @@ public:
   virtual ~replication_link() = default;
 
   /// Sends a command, and does not wait.
-  virtual result<void> begin_command(const std::string& command) = 0;
+  virtual result<void> begin_command(const sql_fragment& command) = 0;
   /// Its first row, which is empty if it has none or begins a stream. Nothing while it runs.
   virtual result<std::optional<std::vector<std::string>>>
   end_command(std::chrono::milliseconds wait) = 0;

@@ -76,7 +76,7 @@ public:
 
   product kind() const override { return product::sqlite; }
 
-  result<std::uint64_t> execute(const std::string& sql, const row_visitor& visit) override {
+  result<std::uint64_t> execute(const sql_fragment& sql, const row_visitor& visit) override {
     // If the file is replaced, as by a restore, our handle still has the old one, and we would
     // go on working in a file that nobody else sees. This is checked outside of transactions.
     int has_moved = 0;
@@ -84,12 +84,12 @@ public:
       sqlite3_file_control(file_.get(), "main", SQLITE_FCNTL_HAS_MOVED, &has_moved);
     if (has_moved != 0) return connection_failed("the file was replaced or removed");
     std::vector<parameter> parameters;
-    const auto text = with_placeholders(sql, [&](parameter value) {
+    const auto sent = sql.with_placeholders([&](parameter value) -> sql_fragment {
       parameters.push_back(value);
       return "?";
     });
     sqlite3_stmt* prepared = nullptr;
-    int code = sqlite3_prepare_v2(file_.get(), text.c_str(), -1, &prepared, nullptr);
+    int code = sqlite3_prepare_v2(file_.get(), sent.text().c_str(), -1, &prepared, nullptr);
     const handle<sqlite3_stmt, sqlite3_finalize> statement(prepared);
     for (int i = 0; code == SQLITE_OK && i < std::ssize(parameters); ++i) {
       const auto [content, is_bytes] = parameters[i];

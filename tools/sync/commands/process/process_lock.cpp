@@ -33,11 +33,12 @@ public:
   static result<server_lock> open(const settings& file, local_database& local) {
     const auto& sql = local.sql();
     TALLYMESH_TRY(const auto state, local.state());
-    const auto scope = file.has_state_file() ? "log " + file.name : sql.table("tally_state");
+    const auto scope =
+        file.has_state_file() ? "log " + file.name : sql.table("tally_state").text();
     return server_lock(local, state.is_set_up(),
                        {{"scope", sql.quoted("tally sync " + scope)},
-                        {"state_table", sql.quoted(sql.table("tally_state"))},
-                        {"has_no_tables", file.has_state_file() ? "true" : "false"},
+                        {"state_table", sql.quoted(sql.table("tally_state").text())},
+                        {"has_no_tables", sql_boolean(file.has_state_file())},
                         {"token", sql.quoted(client::new_operation_id().substr(16))}});
   }
 

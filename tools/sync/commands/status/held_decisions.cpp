@@ -21,10 +21,10 @@ result<waiting_deletes> read_paused_rows(local_database& ours) {
 }
 
 /// A condition for tally_held.
-result<std::string> selected_rows(local_database& ours, const selection& rows,
-                                  decision choice) {
+result<sql_fragment> selected_rows(local_database& ours, const selection& rows,
+                                   decision choice) {
   const auto& sql = ours.sql();
-  std::vector<std::string> conditions{"false"};
+  std::vector<sql_fragment> conditions{"false"};
   if (rows.all) conditions.push_back(sql.fill("is_refused_row", {{"condition", "true"}}));
   if (rows.local_deletes) conditions.push_back(sql.fill("is_paused_row"));
   for (const auto& key : rows.rows)
@@ -45,7 +45,7 @@ result<std::string> selected_rows(local_database& ours, const selection& rows,
   return "(" + join(conditions, std::identity(), " or ") + ")";
 }
 
-result<void> mark_rows(local_database& ours, const std::string& condition, decision choice) {
+result<void> mark_rows(local_database& ours, const sql_fragment& condition, decision choice) {
   return ours.execute("decide_held_rows",
                       {{"condition", condition}, {"decision", constant(choice)}});
 }

@@ -153,7 +153,7 @@ json::object status_json(const settings& file, const status& now,
   auto& expired = out["expired_transactions"].emplace_array();
   for (const auto& [account, id] : now.expired)
     expired.push_back(json::object{{"account", account}, {"id", id}});
-  out["statements"] = json_list(now.remedies);
+  out["statements"] = json_list(texts_of(now.remedies));
   out["notes"] = json_list(now.notes);
   return out;
 }
@@ -364,7 +364,7 @@ void print_plan(const settings& file, const plan& planned, const invocation& arg
   for (const auto& grant : planned.grants)
     failed_preconditions.push_back(
         "an administrator must run this, or all of `tally sync check " + file.path
-        + " --sql`: " + grant);
+        + " --sql`: " + grant.text());
   for (const auto& [table, changes] : planned.schema_changes)
     notes.push_back(table + ": " + changes);
   if (args.json())
@@ -478,10 +478,18 @@ void print_status(const settings& file, const status& now, const health_evidence
                  commands);
 }
 
-void print_statements(statements remedies) {
-  for (auto& statement : remedies)
-    statement += ';';
-  print_lines("these statements let the tables take all values of the contract:", remedies);
+std::vector<std::string> texts_of(const statements& all) {
+  std::vector<std::string> texts;
+  for (const auto& statement : all)
+    texts.push_back(statement.text());
+  return texts;
+}
+
+void print_statements(const statements& remedies) {
+  auto lines = texts_of(remedies);
+  for (auto& line : lines)
+    line += ';';
+  print_lines("these statements let the tables take all values of the contract:", lines);
 }
 
 void print_comparisons(const settings& file, const std::vector<verified_table>& tables,

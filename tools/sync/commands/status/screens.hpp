@@ -19,7 +19,8 @@ std::string counted(std::uint64_t count, const std::string& one, const std::stri
 /// Nothing without lines.
 void print_lines(std::string_view title, const std::vector<std::string>& lines);
 json::array json_list(const std::vector<std::string>& texts);
-void print_statements(statements remedies);
+std::vector<std::string> texts_of(const statements& all);
+void print_statements(const statements& remedies);
 
 /// The first lines of the status of a target that is no database.
 void print_process(const settings& file, const health_evidence& evidence);

@@ -68,7 +68,7 @@ result<void> log_backlog::read(chain_view& chain, std::uint64_t height,
       "peek_at_slot",
       {{"copy", sql.quoted(copy_)},
        {"options", plan_.log.applier_mark.empty() ? "" : sql.fill("peek_at_messages")},
-       {"count", max_messages ? std::to_string(*max_messages) : "null"},
+       {"count", max_messages ? sql_number(*max_messages) : "null"},
        {"publications", sql.quoted(join(plan_.log.publications, std::identity(), ","))}},
       [&](database::session::row row) {
         ++messages;

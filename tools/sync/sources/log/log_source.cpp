@@ -257,8 +257,9 @@ private:
             "drop_slot", {{"slot", sql.text(plan_.log.slot)}, {"condition", "true"}}));
       const auto name = has_slot_ ? plan_.log.slot + "_" + client::new_operation_id().substr(24)
                                   : plan_.log.slot;
-      TALLYMESH_CHECK(link->begin_command(sql.fill(
-          "create_slot", {{"name", name}, {"lifetime", has_slot_ ? "TEMPORARY" : ""}})));
+      TALLYMESH_CHECK(link->begin_command(
+          sql.fill("create_slot", {{"name", bare_identifier(name)},
+                                   {"lifetime", has_slot_ ? "TEMPORARY" : sql_fragment()}})));
       snapshot_ = {std::move(link)};
     }
     if (snapshot_->rows) return {};
@@ -299,7 +300,7 @@ private:
     const auto& sql = local_.sql();
     const auto command = sql.fill(
         "start_stream",
-        {{"name", plan_.log.slot},
+        {{"name", bare_identifier(plan_.log.slot)},
          {"options", plan_.log.applier_mark.empty() ? "" : sql.fill("stream_messages")},
          {"publications", sql.quoted(join(plan_.log.publications, std::identity(), ","))}});
     // The slot can still be in use, because the server notices the end of an earlier stream a

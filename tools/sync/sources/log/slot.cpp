@@ -60,10 +60,11 @@ result<std::unique_ptr<database::replication_link>> connect_replication(const se
 }
 
 result<std::vector<std::string>> run_command(database::replication_link& link,
-                                             const std::string& command) {
+                                             const sql_fragment& command) {
   TALLYMESH_CHECK(link.begin_command(command));
   TALLYMESH_TRY(auto row, link.end_command(std::chrono::seconds(30)));
-  if (!row) return make_error(errc::unavailable, "the database does not answer " + command);
+  if (!row)
+    return make_error(errc::unavailable, "the database does not answer " + command.text());
   return std::move(*row);
 }
 

@@ -11,7 +11,7 @@ namespace tallymesh::tally::sync {
 result<std::unique_ptr<database::replication_link>> connect_replication(const settings& file);
 /// Waits for its first row.
 result<std::vector<std::string>> run_command(database::replication_link& link,
-                                             const std::string& command);
+                                             const sql_fragment& command);
 
 /// Nothing if the chain has none. `height`: none for the newest block, which a quorum confirms.
 result<std::optional<log_position>>

@@ -34,9 +34,9 @@ result<void> log_snapshot::yield_to_locks() {
                     "a statement needs a lock; the repair continues after it");
 }
 
-result<std::string> log_snapshot::query_of(const table_binding& binding,
-                                           const std::string& condition,
-                                           const std::string& order) {
+result<sql_fragment> log_snapshot::query_of(const table_binding& binding,
+                                            const sql_fragment& condition,
+                                            const sql_fragment& order) {
   TALLYMESH_CHECK(lock(binding));
   const auto columns = join(binding.fields, [](const field_binding& shared) {
     return shared.column.name.empty() ? "null" : identifier(shared.column.name);
@@ -73,7 +73,7 @@ result<std::map<row_key, streaming::logged_change>>
 log_snapshot::read_held(const table_binding& binding, const streaming::held_rows& rows) {
   constexpr std::size_t keys_at_once = 50;
   const auto& sql = reader_.sql();
-  std::vector<std::string> conditions;
+  std::vector<sql_fragment> conditions;
   for (const auto& [key, row] : rows)
     if (const auto values = key_values(*binding.declared, key))
       conditions.push_back(sql.with_literals(binding.key_condition(sql, *values)));

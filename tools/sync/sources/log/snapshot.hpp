@@ -26,8 +26,8 @@ private:
   log_snapshot(const plan& planned, local_database reader)
       : plan_(&planned), reader_(std::move(reader)) {}
   result<void> lock(const table_binding& binding);
-  result<std::string> query_of(const table_binding& binding, const std::string& condition,
-                               const std::string& order);
+  result<sql_fragment> query_of(const table_binding& binding, const sql_fragment& condition,
+                                const sql_fragment& order);
 
   const plan* plan_;
   local_database reader_;

@@ -147,7 +147,7 @@ result<bool> sender_driver::purge_erased_values(const std::vector<entry>& entrie
 }
 
 result<void> sender_driver::read_entries(sending::window_read& window,
-                                         const std::string& condition,
+                                         const sql_fragment& condition,
                                          const sending::read_window& request) {
   std::vector<outbox_row> rows;
   std::size_t size = 0;
@@ -236,7 +236,7 @@ result<void> sender_driver::read_turn(sending::window_read& window,
   if (const auto released = std::ranges::find_if(marks, &end_mark::is_released);
       released != marks.end()) {
     splits_.forget();
-    return read_entries(window, "number = " + std::to_string(released->number), request);
+    return read_entries(window, "number = " + sql_number(released->number), request);
   }
   TALLYMESH_TRY(const auto next, splits_.next());
   if (!next) return read_entries(window, "is_split = 0", request);
@@ -288,9 +288,9 @@ result<void> sender_driver::sum_up(sending::split_transaction& whole) {
 result<bool> sender_driver::is_behind_held() {
   for (std::uint64_t after = 0;;) {
     sending::window_read page;
-    TALLYMESH_CHECK(read_entries(
-        page, splits_.is_part_of(*split_) + " and number > " + std::to_string(after),
-        {entry_status::pending, sending::options().max_window}));
+    TALLYMESH_CHECK(
+        read_entries(page, splits_.is_part_of(*split_) + " and number > " + sql_number(after),
+                     {entry_status::pending, sending::options().max_window}));
     TALLYMESH_TRY(const auto held, find_held(page.entries));
     holds earlier;
     for (const auto& [number, changes] : held)

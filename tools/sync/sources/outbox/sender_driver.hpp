@@ -44,7 +44,7 @@ private:
   answer carry_out(const sending::submit& request);
   answer carry_out(const sending::end_round& end);
 
-  result<void> read_entries(sending::window_read& window, const std::string& condition,
+  result<void> read_entries(sending::window_read& window, const sql_fragment& condition,
                             const sending::read_window& request);
   result<bool> purge_erased_values(const std::vector<entry>& entries);
   result<void> check_definitions(std::span<const outbox_row> rows);

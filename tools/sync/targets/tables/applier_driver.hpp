@@ -122,11 +122,11 @@ private:
   result<std::size_t> release_in_pages(const std::string& group);
   result<bool> apply_pages(const std::string& group, paged_release& progress);
   result<bool> apply_page_of_group(applying::batch_received page, paged_release& progress);
-  result<void> apply_paths(const std::string& condition, paged_release& progress);
-  result<void> apply_pass(const std::string& condition, std::size_t page_rows,
+  result<void> apply_paths(const sql_fragment& condition, paged_release& progress);
+  result<void> apply_pass(const sql_fragment& condition, std::size_t page_rows,
                           paged_release& progress);
   using page_visitor = std::function<result<bool>(std::set<row_key>)>;
-  result<void> each_inbox_page(const std::string& condition, std::size_t page_rows,
+  result<void> each_inbox_page(const sql_fragment& condition, std::size_t page_rows,
                                const page_visitor& visit);
   bool may_release(const row_key& key) const;
 

@@ -64,9 +64,9 @@ result<std::size_t> applier_driver::retry_inbox(bool only_waiting) {
       const auto groups,
       local_height_ < mirror_height_
           ? std::vector<text_row>()
-          : local_.select("releasable_groups",
-                          {{"condition", only_waiting ? sql.fill("is_in_waiting_group")
-                                                      : std::string("true")}}));
+          : local_.select(
+              "releasable_groups",
+              {{"condition", only_waiting ? sql.fill("is_in_waiting_group") : "true"}}));
   std::size_t written = 0, rows = 0;
   std::vector<std::string> small_groups;
   std::set<row_key> single_rows;
@@ -107,7 +107,7 @@ bool applier_driver::may_release(const row_key& key) const {
 }
 
 /// `visit` returns whether to go on. Rows that are stored meanwhile are left out.
-result<void> applier_driver::each_inbox_page(const std::string& condition,
+result<void> applier_driver::each_inbox_page(const sql_fragment& condition,
                                              std::size_t page_rows, const page_visitor& visit) {
   TALLYMESH_TRY(const auto last, local_.number("last_inbox_row", {{"condition", condition}}));
   for (std::uint64_t after = 0; after < last;) {
@@ -196,7 +196,7 @@ result<bool> applier_driver::apply_page_of_group(applying::batch_received page,
 /// after `set id = id + 1`, that would be all of them. So such a path is walked back from its
 /// end, where the key is free, and is cut when the page is full. That leaves a key empty until
 /// the next page. If a constraint objects to this, the later passes take the rest as it is.
-result<void> applier_driver::apply_paths(const std::string& condition,
+result<void> applier_driver::apply_paths(const sql_fragment& condition,
                                          paged_release& progress) {
   std::set<row_key> page;
   std::size_t weight = 0;
@@ -230,7 +230,7 @@ result<void> applier_driver::apply_paths(const std::string& condition,
                          max_page_rows, walk);
 }
 
-result<void> applier_driver::apply_pass(const std::string& condition, std::size_t page_rows,
+result<void> applier_driver::apply_pass(const sql_fragment& condition, std::size_t page_rows,
                                         paged_release& progress) {
   progress.causes.clear();
   return each_inbox_page(condition, page_rows, [&](std::set<row_key> keys) -> result<bool> {
@@ -304,13 +304,13 @@ result<std::size_t> applier_driver::release_in_pages(const std::string& group) {
       return count > 0 ? result<void>() : local_.execute("pause_group", arguments);
     }
     for (const auto& cause : progress.causes) {
-      TALLYMESH_CHECK(local_.execute("note_cause",
-                                     {{"group", name},
-                                      {"key", sql.text(cause.key.to_text())},
-                                      {"status", constant(cause.status)},
-                                      {"problem", sql.text(sql.portable(cause.problem))},
-                                      {"confirmed", constant(cause.confirmed)},
-                                      {"is_beyond_retry", cause.is_beyond_retry ? "1" : "0"}}));
+      TALLYMESH_CHECK(local_.execute(
+          "note_cause", {{"group", name},
+                         {"key", sql.text(cause.key.to_text())},
+                         {"status", constant(cause.status)},
+                         {"problem", sql.text(sql.portable(cause.problem))},
+                         {"confirmed", constant(cause.confirmed)},
+                         {"is_beyond_retry", sql_number(cause.is_beyond_retry ? 1 : 0)}}));
     }
     return {};
   };

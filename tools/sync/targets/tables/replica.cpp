@@ -24,7 +24,7 @@ database::cell untagged(std::optional<std::string_view> tagged) {
 }
 
 /// "parent.a = child.b and …"
-std::string joining(const foreign_key& key) {
+sql_fragment joining(const foreign_key& key) {
   return join(
       key.parts,
       [](const auto& part) {
@@ -35,8 +35,8 @@ std::string joining(const foreign_key& key) {
 }
 
 std::string orphan_text(const foreign_key& key) {
-  return "it refers to a row that " + key.parent + " does not have (foreign key " + key.name
-         + ")";
+  return "it refers to a row that " + key.parent.text() + " does not have (foreign key "
+         + key.name + ")";
 }
 
 /// `more`, with the placeholders that name the key: child, parent and joining.
@@ -48,7 +48,7 @@ sql_arguments arguments_of(const foreign_key& key, sql_arguments more) {
 
 } // namespace
 
-std::string matching(const dialect& sql, const local_table& table, const exact_row& row) {
+sql_fragment matching(const dialect& sql, const local_table& table, const exact_row& row) {
   return join(
       row,
       [&](const auto& column) {
@@ -82,7 +82,6 @@ std::string exact_json(const exact_row& row) {
   return json::serialize(all);
 }
 
-/// Numbers and hexadecimal digits become part of statements without quotes.
 result<exact_row> exact_row_in(std::string_view json) {
   TALLYMESH_TRY(const auto parsed, parse_json(json));
   const auto damaged = make_error(errc::malformed, "the copy is damaged");
@@ -274,7 +273,7 @@ result<void> replica::skip_foreign_keys() {
 }
 
 result<std::vector<exact_row>> replica::read(const local_table& table,
-                                             const std::string& condition) {
+                                             const sql_fragment& condition) {
   const auto& sql = local.sql();
   std::vector<exact_row> rows;
   bool is_too_large = false;
@@ -308,7 +307,7 @@ result<void> replica::send_collected() {
                      : local.session().execute_all(local.sql().for_application(all));
 }
 
-result<void> replica::write(std::string statement) {
+result<void> replica::write(sql_fragment statement) {
   if (!collected_)
     return local.session().execute_all(local.sql().for_application({std::move(statement)}));
   if (collected_->size_bytes + statement.size() > max_collected_bytes) {
@@ -316,20 +315,20 @@ result<void> replica::write(std::string statement) {
     collected_ = collected_writes();
   }
   collected_->size_bytes += statement.size();
-  collected_->inserts_into.clear();
+  collected_->inserts_into = {};
   collected_->all.push_back(std::move(statement));
   return {};
 }
 
 result<void> replica::insert(const local_table& table, const exact_row& row) {
   const auto& sql = local.sql();
-  std::vector<std::string> names, values;
+  std::vector<sql_fragment> names, values;
   for (const auto& column : table.columns)
     if (const auto found = row.find(column.name); found != row.end() && !column.is_generated) {
       names.push_back(identifier(column.name));
       values.push_back(sql.parameter(found->second));
     }
-  const auto columns = joined(names), row_text = joined(values);
+  const auto columns = join(names, std::identity()), row_text = join(values, std::identity());
   if (collected_ && collected_->inserts_into == table.sql_name + columns
       && collected_->size_bytes + row_text.size() <= max_collected_bytes) {
     collected_->size_bytes += row_text.size() + 4;
@@ -345,7 +344,7 @@ result<void> replica::insert(const local_table& table, const exact_row& row) {
 }
 
 result<void> replica::update(const local_table& table, const exact_row& values,
-                             const std::string& condition) {
+                             const sql_fragment& condition) {
   const auto value_of = [&](const std::string& column) {
     return local.sql().parameter(values.at(column));
   };
@@ -355,9 +354,9 @@ result<void> replica::update(const local_table& table, const exact_row& values,
 /// A join with a list of values would be shorter, but needs the types and collations of the
 /// columns. In a CASE, the server reads each value as it would in an assignment.
 result<void> replica::update_each(const local_table& table, std::span<const row_update> rows,
-                                  const std::string& condition) {
+                                  const sql_fragment& condition) {
   const auto choice_for = [&](const std::string& column) {
-    std::string choice = "case";
+    sql_fragment choice = "case";
     for (const auto& row : rows)
       choice +=
           " when " + row.condition + " then " + local.sql().parameter(row.values.at(column));
@@ -368,10 +367,10 @@ result<void> replica::update_each(const local_table& table, std::span<const row_
 
 result<void>
 replica::update_to(const local_table& table, const exact_row& values,
-                   const std::function<std::string(const std::string&)>& expression_for,
-                   const std::string& condition) {
+                   const std::function<sql_fragment(const std::string&)>& expression_for,
+                   const sql_fragment& condition) {
   const auto& sql = local.sql();
-  std::vector<std::string> assignments, unchanged;
+  std::vector<sql_fragment> assignments, unchanged;
   for (const auto& column : table.columns) {
     const auto name = identifier(column.name);
     if (values.contains(column.name) && !column.is_generated)
@@ -383,13 +382,13 @@ replica::update_to(const local_table& table, const exact_row& values,
   append(assignments, unchanged);
   return write(sql.fill("update_rows", {{"conflict_clause", table.conflict_clause},
                                         {"table", table.sql_name},
-                                        {"assignments", joined(assignments)},
+                                        {"assignments", join(assignments, std::identity())},
                                         {"condition", condition}}));
 }
 
 result<void> replica::set_defaults(const local_table& table,
                                    std::span<const std::string> columns,
-                                   const std::string& condition) {
+                                   const sql_fragment& condition) {
   if (columns.empty()) return {};
   const auto assignment = [](const std::string& name) {
     return identifier(name) + " = default";
@@ -400,18 +399,18 @@ result<void> replica::set_defaults(const local_table& table,
                                                 {"condition", condition}}));
 }
 
-result<void> replica::remove(const local_table& table, const std::string& condition) {
+result<void> replica::remove(const local_table& table, const sql_fragment& condition) {
   return local.write_rows("delete_rows", {{"table", table.sql_name}, {"condition", condition}});
 }
 
-result<void> replica::probe_removal(const local_table& table, const std::string& condition) {
+result<void> replica::probe_removal(const local_table& table, const sql_fragment& condition) {
   if (skips_foreign_keys_ || !local.sql().traits.can_skip_foreign_keys) return {};
   TALLYMESH_CHECK(local.run("savepoint tally_probe"));
   TALLYMESH_CHECK(remove(table, condition));
   return local.run_all({"rollback to savepoint tally_probe"});
 }
 
-result<void> replica::remove_alone(const local_table& table, const std::string& condition) {
+result<void> replica::remove_alone(const local_table& table, const sql_fragment& condition) {
   if (skips_foreign_keys_ || !local.sql().traits.can_skip_foreign_keys)
     return remove(table, condition);
   TALLYMESH_CHECK(local.execute("skip_foreign_keys"));
@@ -435,7 +434,7 @@ result<void> replica::keep(std::span<const undo_copy> copies) {
 }
 
 /// Where the database does not check the key, the parent must not go before the commit.
-std::string replica::parent_lock() const {
+sql_fragment replica::parent_lock() const {
   return skips_foreign_keys_ ? local.sql().fill("lock_parent") : "";
 }
 
@@ -450,7 +449,7 @@ bool replica::has_unchecked_constraints(const local_table& table) const {
 }
 
 result<std::string> replica::violated_constraint(const local_table& table,
-                                                 const std::string& condition,
+                                                 const sql_fragment& condition,
                                                  const exact_row* changed) {
   for (const auto& key : foreign_keys()) {
     const auto is_changed = [&](const auto& part) {
@@ -460,13 +459,15 @@ result<std::string> replica::violated_constraint(const local_table& table,
     const auto has_value = [](const auto& part) {
       return identifier(part.child) + " is not null";
     };
-    TALLYMESH_TRY(const bool is_orphan,
-                  local.exists("has_orphans",
-                               arguments_of(key, {{"condition", condition},
-                                                  {"has_values",
-                                                   join(key.parts, has_value,
-                                                        key.matches_full ? " or " : " and ")},
-                                                  {"lock", parent_lock()}})));
+    TALLYMESH_TRY(
+        const bool is_orphan,
+        local.exists(
+            "has_orphans",
+            arguments_of(
+                key, {{"condition", condition},
+                      {"has_values", join(key.parts, has_value,
+                                          key.matches_full ? sql_fragment(" or ") : " and ")},
+                      {"lock", parent_lock()}})));
     if (is_orphan) return orphan_text(key);
   }
   for (const auto& [name, values, conflict, predicate] : table.deferred_constraints) {
@@ -510,7 +511,7 @@ result<void> replica::read_others(std::string_view section, const sql_arguments&
 }
 
 result<std::uint64_t> replica::count_children(const foreign_key& key,
-                                              const std::string& condition) {
+                                              const sql_fragment& condition) {
   std::uint64_t count = 0;
   TALLYMESH_CHECK(read_others(
       "count_children", arguments_of(key, {{"condition", condition}}),
@@ -522,7 +523,7 @@ result<std::uint64_t> replica::count_children(const foreign_key& key,
 result<replica::referrers>
 replica::referrers_of(const foreign_key& key, const local_table& parent, const exact_row& row) {
   const auto& sql = local.sql();
-  std::vector<std::string> is_parent, columns, tagged;
+  std::vector<sql_fragment> is_parent, columns, tagged;
   for (const auto& part : key.parts) {
     if (!row.contains(part.parent) || row.at(part.parent).type == cell_type::null)
       return referrers();
@@ -535,17 +536,17 @@ replica::referrers_of(const foreign_key& key, const local_table& parent, const e
   referrers found;
   const auto arguments = arguments_of(
       key,
-      {{"values", joined(tagged)},
-       {"child_columns", joined(columns)},
+      {{"values", join(tagged, std::identity())},
+       {"child_columns", join(columns, std::identity())},
        {"condition", join(is_parent, std::identity(), " and ")},
        {"columns", join(key.parts, [](const auto& part) { return identifier(part.child); })}});
   TALLYMESH_CHECK(
       read_others("referring_values", arguments, [&](database::session::row values) {
-        found.condition += found.count > 0 ? " or " : "";
+        if (found.count > 0) found.condition += " or ";
         found.count += number_in(*values["row_count"]);
         for (std::size_t i = 0; i < key.parts.size(); ++i)
-          found.condition += (i > 0 ? " and " : "") + identifier(key.parts[i].child) + " "
-                             + key.parts[i].equals + " "
+          found.condition += (i > 0 ? " and " : sql_fragment()) + identifier(key.parts[i].child)
+                             + " " + key.parts[i].equals + " "
                              + sql.parameter(untagged(values.values[i + 1]));
       }));
   found.condition = "(" + found.condition + ")";

@@ -21,7 +21,7 @@ namespace tallymesh::tally::sync {
 using exact_row = std::map<std::string, database::cell>;
 
 /// "column = value and …" for those columns of the table that `row` has.
-std::string matching(const dialect& sql, const local_table& table, const exact_row& row);
+sql_fragment matching(const dialect& sql, const local_table& table, const exact_row& row);
 /// Only these columns.
 exact_row part_of(const exact_row& row, const std::vector<std::string>& columns);
 
@@ -96,7 +96,7 @@ public:
   result<void> skip_foreign_keys();
 
   /// All columns. It locks the rows. Errors: also refused, if a value is too large.
-  result<std::vector<exact_row>> read(const local_table& table, const std::string& condition);
+  result<std::vector<exact_row>> read(const local_table& table, const sql_fragment& condition);
   /// While this is on, `insert` and `update` share statements and round trips. They take effect
   /// at the latest when it is switched off, and their errors name no row. An error switches it
   /// off.
@@ -104,26 +104,26 @@ public:
   /// Each leaves out generated columns.
   result<void> insert(const local_table& table, const exact_row& row);
   result<void> update(const local_table& table, const exact_row& values,
-                      const std::string& condition);
+                      const sql_fragment& condition);
   struct row_update {
-    std::string condition;
+    sql_fragment condition;
     exact_row values;
   };
   /// In one statement. All rows have the same columns, and `condition` selects exactly them.
   result<void> update_each(const local_table& table, std::span<const row_update> rows,
-                           const std::string& condition);
+                           const sql_fragment& condition);
   /// Not in SQLite.
   result<void> set_defaults(const local_table& table, std::span<const std::string> columns,
-                            const std::string& condition);
-  result<void> remove(const local_table& table, const std::string& condition);
+                            const sql_fragment& condition);
+  result<void> remove(const local_table& table, const sql_fragment& condition);
   /// The catalog can hide foreign keys from us, and a delete must neither break nor follow one
   /// of those. So a delete has two parts. This one deletes with foreign keys on, so that they
   /// can refuse it, and rolls that back. It does nothing unless `remove_alone` is going to
   /// switch them off.
-  result<void> probe_removal(const local_table& table, const std::string& condition);
+  result<void> probe_removal(const local_table& table, const sql_fragment& condition);
   /// The second part deletes with foreign keys off, if the database can do that, so that no
   /// cascade removes other rows.
-  result<void> remove_alone(const local_table& table, const std::string& condition);
+  result<void> remove_alone(const local_table& table, const sql_fragment& condition);
   result<void> keep(std::span<const undo_copy> copies);
 
   /// Whether `violated_constraint` has anything to check for this table.
@@ -131,14 +131,15 @@ public:
   /// R2.4: the constraint that the selected row violates, and that the database has not
   /// checked. Empty if there is none. `changed`: these columns; null: all.
   result<std::string> violated_constraint(const local_table& table,
-                                          const std::string& condition,
+                                          const sql_fragment& condition,
                                           const exact_row* changed);
   /// The same for a row that cannot be selected, and its foreign keys.
   result<std::string> missing_parent(const local_table& table, const exact_row& row);
 
   struct referrers {
     std::uint64_t count = 0;
-    std::string condition{}; ///< selects them, and perhaps more, also after the parent has gone
+    /// Selects them, and perhaps more, also after the parent has gone.
+    sql_fragment condition{};
   };
   /// The rows of the key's child that refer to this row of `parent`, which must still exist.
   result<referrers> referrers_of(const foreign_key& key, const local_table& parent,
@@ -147,20 +148,20 @@ public:
   result<std::uint64_t> count_orphans(const foreign_key& key, const referrers& children);
 
   /// The rows of the key's child, named tally_child, that satisfy the condition.
-  result<std::uint64_t> count_children(const foreign_key& key, const std::string& condition);
+  result<std::uint64_t> count_children(const foreign_key& key, const sql_fragment& condition);
 
   /// R2.2: removes the entries that this transaction has captured, and returns them in order.
   result<std::vector<entry>> take_captured();
 
 private:
   result<void> begin_as_applier();
-  result<void> write(std::string statement);
+  result<void> write(sql_fragment statement);
   result<void> send_collected();
   /// Sets the columns that `values` has, each to an expression.
   result<void> update_to(const local_table& table, const exact_row& values,
-                         const std::function<std::string(const std::string&)>& expression_for,
-                         const std::string& condition);
-  std::string parent_lock() const;
+                         const std::function<sql_fragment(const std::string&)>& expression_for,
+                         const sql_fragment& condition);
+  sql_fragment parent_lock() const;
   /// Whether it is a key of this table that the database does not check when a row is written.
   bool is_unchecked(const foreign_key& key, const local_table& table) const;
   result<void> read_others(std::string_view section, const sql_arguments& arguments,
@@ -175,7 +176,7 @@ private:
   struct collected_writes {
     statements all;
     std::size_t size_bytes = 0;
-    std::string inserts_into; ///< table and columns, if the last one is an insert
+    sql_fragment inserts_into; ///< table and columns, if the last one is an insert
   };
   std::optional<collected_writes> collected_;
   std::uint64_t last_entry_ = 0; ///< before this transaction

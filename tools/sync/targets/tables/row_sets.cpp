@@ -12,7 +12,7 @@ bool is_exact_key(const field_binding& shared) {
   using enum contracts::field_kind;
   if (!shared.column.is_key) return true;
   const auto& equals = shared.column.equals;
-  if (equals != "=" && !equals.starts_with("operator(pg_catalog.")) return false;
+  if (equals != "=" && !equals.text().starts_with("operator(pg_catalog.")) return false;
   const auto kind = shared.field->kind;
   return kind == int64
              ? shared.column.kind == column_kind::number
@@ -21,8 +21,8 @@ bool is_exact_key(const field_binding& shared) {
 
 error ambiguous_key() { return make_error(errc::refused, "a key is ambiguous"); }
 
-std::string column_list(std::span<const field_binding* const> fields,
-                        const std::string& prefix) {
+sql_fragment column_list(std::span<const field_binding* const> fields,
+                         const sql_fragment& prefix) {
   return join(fields,
               [&](const auto* shared) { return prefix + identifier(shared->column.name); });
 }
@@ -50,8 +50,8 @@ result<std::vector<row_image>> read_images(local_database& local, const table_bi
 
 result<std::vector<row_image>> read_matching(local_database& local,
                                              const table_binding& binding,
-                                             const std::string& condition,
-                                             const std::string& lock) {
+                                             const sql_fragment& condition,
+                                             const sql_fragment& lock) {
   if (local.sql().traits.has_exact_texts) { // JSON costs both sides more than the rest
     const auto columns = binding.columns();
     return read_images(local, binding, columns, "read_matching_columns",
@@ -75,7 +75,7 @@ result<std::vector<row_image>> read_matching(local_database& local,
 /// A collation can ignore case or trailing spaces. If the query returns 'a', it may have done
 /// so for 'A' too. So a key is absent only if a query for it has returned nothing at all.
 result<void> read_set(local_database& local, const table_binding& binding,
-                      std::vector<value_map> keys, const std::string& lock, local_rows& rows) {
+                      std::vector<value_map> keys, const sql_fragment& lock, local_rows& rows) {
   using enum applying::local_row::presence;
   while (!keys.empty()) {
     TALLYMESH_TRY(auto found,
@@ -100,8 +100,8 @@ bool can_select_sets(local_database& local, const table_binding& binding) {
          && std::ranges::all_of(binding.fields, is_exact_key);
 }
 
-std::string has_any_key(const dialect& sql, const table_binding& binding,
-                        std::span<const value_map> keys) {
+sql_fragment has_any_key(const dialect& sql, const table_binding& binding,
+                         std::span<const value_map> keys) {
   if (binding.rules.key.size() > 1)
     return "("
            + join(
@@ -116,7 +116,7 @@ std::string has_any_key(const dialect& sql, const table_binding& binding,
 }
 
 result<local_rows> read_together(local_database& local, const plan& planned,
-                                 const std::vector<row_key>& keys, const std::string& lock) {
+                                 const std::vector<row_key>& keys, const sql_fragment& lock) {
   local_rows all;
   for (auto key = keys.begin(); key != keys.end();) {
     const auto& table = key->table;
@@ -173,7 +173,7 @@ result<local_rows> array_writer::finish() {
 
 result<void> array_writer::send() {
   std::vector<const local_column*> columns;
-  std::vector<std::string> assignments, joining;
+  std::vector<sql_fragment> assignments, joining;
   for (const auto* shared : sent_) {
     const auto& column = *columns.emplace_back(&shared->column);
     const auto name = identifier(column.name);
@@ -186,7 +186,7 @@ result<void> array_writer::send() {
       {"table", binding_->table.sql_name},
       {"rows", local_->sql().rows_as_table(binding_->table, columns, unsent_)},
       {"columns", column_list(sent_, "")},
-      {"assignments", joined(assignments)},
+      {"assignments", join(assignments, std::identity())},
       {"joining", join(joining, std::identity(), " and ")},
       {"returned", column_list(returned_, "tally_row.")}};
   unsent_.clear();

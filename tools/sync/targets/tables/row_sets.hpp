@@ -17,14 +17,14 @@ constexpr std::size_t keys_at_once = 250;
 bool can_select_sets(local_database& local, const table_binding& binding);
 
 /// Selects the rows with these keys. A server plans a list much faster than alternatives.
-std::string has_any_key(const dialect& sql, const table_binding& binding,
-                        std::span<const value_map> keys);
+sql_fragment has_any_key(const dialect& sql, const table_binding& binding,
+                         std::span<const value_map> keys);
 
 /// Reads the rows for which few queries find exactly what one for each would. Leaves out the
 /// other keys. `keys` are ascending. Errors: also refused, if the database takes two keys for
 /// the same.
 result<local_rows> read_together(local_database& local, const plan& planned,
-                                 const std::vector<row_key>& keys, const std::string& lock);
+                                 const std::vector<row_key>& keys, const sql_fragment& lock);
 
 /// Inserts or updates rows of one table by sending an array for each column. The statement
 /// returns what it has stored, so that no second one has to read it back.

@@ -96,7 +96,7 @@ private:
   /// Rows of a table that is not shared, which follow their parent to its new key.
   struct follower {
     const local_table* table = nullptr;
-    std::string condition;
+    sql_fragment condition;
     exact_row values;
   };
 
@@ -130,7 +130,7 @@ private:
   static bool is(const goal& row, row_write::kind action) {
     return row.write != nullptr && row.write->action == action;
   }
-  std::string condition_of(const goal& row) const {
+  sql_fragment condition_of(const goal& row) const {
     return row.binding->key_condition(local_.sql(),
                                       key_values(*row.binding->declared, row.key).value());
   }
@@ -181,7 +181,7 @@ private:
     return is(row, row_write::kind::update) || is_reset_in_place(row)
            || (is_displaced(row) && local_columns(row).empty());
   }
-  bool is_shared(const std::string& sql_name) const {
+  bool is_shared(const sql_fragment& sql_name) const {
     return std::ranges::any_of(plan_.tables, [&](const table_binding& binding) {
       return binding.table.sql_name == sql_name;
     });
@@ -324,9 +324,10 @@ private:
     for (const auto& [shared, key] : greatest)
       if (key > 0) {
         TALLYMESH_CHECK(local_.execute(
-            "pass_key", {{"sequence", shared->column.sequence},
-                         {"sequence_literal", local_.sql().quoted(shared->column.sequence)},
-                         {"key", std::to_string(key)}}));
+            "pass_key",
+            {{"sequence", shared->column.sequence},
+             {"sequence_literal", local_.sql().quoted(shared->column.sequence.text())},
+             {"key", sql_number(key)}}));
       }
     return {};
   }
@@ -553,7 +554,7 @@ private:
   /// that they change. It does not follow them into shared tables, because only the chain may
   /// change those.
   result<void> cascade(const goal& root, const local_table& parent,
-                       const std::string& whole_table, const exact_row& row, int depth) {
+                       const sql_fragment& whole_table, const exact_row& row, int depth) {
     for (const auto& key : replica_.foreign_keys()) {
       if (key.parent_table != whole_table) continue;
       TALLYMESH_TRY(const auto children, replica_.referrers_of(key, parent, row));
@@ -567,7 +568,7 @@ private:
           || child.sql_name != key.child || fires_triggers(child)
           || !(deletes
                || (key.on_delete == foreign_key::action::set_null && !child.key.empty())))
-        return rejected("rows of " + key.child
+        return rejected("rows of " + key.child.text()
                         + " depend on it, and only you can change them (foreign key " + key.name
                         + ")");
       TALLYMESH_CHECK(follow(root, key, child, children, depth));
@@ -585,7 +586,7 @@ private:
       if (part.is_cleared) nulls[columns.emplace_back(part.child)];
     TALLYMESH_TRY(const auto rows, replica_.read(child, condition));
     if (rows.size() != children.count)
-      return rejected("the rows of " + key.child
+      return rejected("the rows of " + key.child.text()
                       + " that depend on it cannot be told from others");
     cascaded_ += rows.size();
     for (const auto& row : rows) {
@@ -970,8 +971,8 @@ private:
                           bool is_delete = false) const {
     const bool follows = key.on_delete == foreign_key::action::cascade
                          || key.on_delete == foreign_key::action::set_null;
-    const auto rows = grouped(count) + (count == 1 ? " row of " : " rows of ") + key.child
-                      + (count == 1 ? " refers" : " refer") + " to it";
+    const auto rows = grouped(count) + (count == 1 ? " row of " : " rows of ")
+                      + key.child.text() + (count == 1 ? " refers" : " refer") + " to it";
     if (is_shared(key.child_table))
       return {violation::kind::beyond_retry,
               rows
@@ -1179,7 +1180,7 @@ private:
         deviating.insert(name);
     if (deviating.empty()) return std::string();
     const auto& column = row.binding->column_of(*deviating.begin())->column;
-    return "the column " + column.name + " (" + column.type + ") of " + table
+    return "the column " + column.name + " (" + column.type.text() + ") of " + table
            + " would have another value than the chain"
            + (fires_triggers_ ? "; if a trigger sets it, move it to local_columns"
                               : "; give it the type and the precision that the writer has");
@@ -1319,7 +1320,7 @@ private:
   std::set<row_key> deleted_, cleared_;
   local_rows written_rows_;
   std::vector<undo_copy> copies_;                               ///< see `keep`
-  std::map<std::string, followed_table> followed_;              ///< by name
+  std::map<sql_fragment, followed_table> followed_;             ///< by name
   std::map<const field_binding*, std::uint64_t> greatest_keys_; ///< of serial columns
   std::size_t placeholder_serial_ = 0, cascaded_ = 0;
   std::map<row_key, std::string> not_cleared_;

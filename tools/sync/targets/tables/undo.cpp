@@ -75,7 +75,7 @@ private:
 
   /// Keeps a copy of what it overwrites.
   result<void> overwrite(const undo_copy& copy, const exact_row& present, exact_row values,
-                         const std::string& condition) {
+                         const sql_fragment& condition) {
     const auto& table = tables_.at(copy.table);
     std::erase_if(values, [&](const auto& column) {
       const auto now = present.find(column.first);
@@ -89,7 +89,8 @@ private:
         continue;
       TALLYMESH_TRY(const auto children, replica_.referrers_of(key, table, present));
       if (children.count > 0)
-        return refusal("rows of " + key.child + " refer to the values that it would replace");
+        return refusal("rows of " + key.child.text()
+                       + " refer to the values that it would replace");
     }
     undo_copy overwritten{copy.table, undo_copy::kind::undo, copy.id,      {},
                           copy.cause, copy.height,           copy.identity};
@@ -133,7 +134,7 @@ result<std::vector<stored_copy>> read_copies(local_database& local,
       local.select("read_copies",
                    {{"condition", condition},
                     {"table_name", sql.text(selected.table)},
-                    {"with_undone", selected.with_undone ? "true" : "false"},
+                    {"with_undone", sql_boolean(selected.with_undone)},
                     {"count", std::min<std::uint64_t>(selected.max_copies, INT64_MAX)}}));
   std::vector<stored_copy> copies;
   for (const auto& row : rows) {
