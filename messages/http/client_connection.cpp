@@ -1,15 +1,11 @@
 #include "messages/http/client_connection.hpp"
 
-#include "messages/http/socket_source.hpp"
-
 #include <boost/asio/connect.hpp>
 #include <boost/asio/io_context.hpp>
-#include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/beast/core/flat_buffer.hpp>
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/string_body.hpp>
-#include <cerrno>
 #include <optional>
 
 namespace tallymesh::http {
@@ -20,21 +16,6 @@ using boost::system::error_code;
 
 /// For the header, and for chunk extensions and trailers, which Beast does not limit.
 constexpr std::size_t max_unparsed_bytes = 256 * 1024;
-
-static std::function<file_descriptor()> socket_source;
-
-void set_socket_source(std::function<file_descriptor()> source) {
-  socket_source = std::move(source);
-}
-
-static error_code assign_from_source(net::ip::tcp::socket& socket) {
-  auto connected = socket_source();
-  if (!connected) return {errno, boost::system::system_category()};
-  error_code failure;
-  socket.assign(net::ip::tcp::v4(), connected.get(), failure);
-  if (!failure) connected.release();
-  return failure;
-}
 
 struct client_connection::state : std::enable_shared_from_this<state> {
   state(net::io_context& io, std::shared_ptr<net::ssl::context> with, std::string name)
@@ -80,22 +61,11 @@ struct client_connection::state : std::enable_shared_from_this<state> {
       expect_response();
       return {};
     }
-    if (!is_streaming()) parser->body_limit(max_body_bytes);
+    parser->body_limit(max_body_bytes);
     if (parser->content_length().value_or(0) > max_body_bytes)
       return beast_http::error::body_limit;
     if (body_timeout) must_end_within(*body_timeout);
     return {};
-  }
-
-  bool is_streaming() const {
-    return on_body && parser->is_header_done() && parser->get().result_int() == 200;
-  }
-  /// False if the receiver wants no more.
-  bool pass_on_body() {
-    if (!is_streaming() || parser->get().body().empty()) return true;
-    const bool wants_more = on_body(std::exchange(parser->get().body(), {}));
-    if (body_timeout) must_end_within(*body_timeout);
-    return wants_more;
   }
 
   void read(done_function done) {
@@ -106,7 +76,6 @@ struct client_connection::state : std::enable_shared_from_this<state> {
       if (failure == net::error::eof && parser->got_some()) parser->put_eof(failure);
       while (!failure && !parser->is_done() && buffer.size() > 0)
         failure = parse_some();
-      if (!pass_on_body()) failure = net::error::operation_aborted;
       if (failure == beast_http::error::need_more && buffer.size() > max_unparsed_bytes)
         failure = beast_http::error::header_limit;
       if (failure == beast_http::error::need_more || (!failure && !parser->is_done()))
@@ -134,7 +103,6 @@ struct client_connection::state : std::enable_shared_from_this<state> {
   std::string head;
   std::size_t max_body_bytes = 0;
   std::optional<std::chrono::milliseconds> body_timeout;
-  std::function<bool(std::string_view)> on_body;
   boost::beast::flat_buffer buffer;
   std::optional<beast_http::response_parser<beast_http::string_body>> parser;
   client_response response;
@@ -165,17 +133,25 @@ void client_connection::connect(const std::vector<net::ip::tcp::endpoint>& addre
   my.buffer.clear();
   my.doing = "connect";
   auto connected = [&my, end = my.begin(timeout, std::move(done))](error_code failure,
-                                                                   const auto&...) {
+                                                                   const auto&) {
     if (!failure) my.wire->socket().set_option(net::ip::tcp::no_delay(true), failure);
     if (failure) return end(failure);
     my.doing = "establish TLS";
     my.wire->handshake([end](error_code failed, std::size_t) { end(failed); });
   };
-  if (socket_source)
-    net::post(my.deadline.get_executor(),
-              std::bind_front(std::move(connected), assign_from_source(my.wire->socket())));
-  else
-    net::async_connect(my.wire->socket(), addresses, std::move(connected));
+  net::async_connect(my.wire->socket(), addresses, std::move(connected));
+}
+
+error_code client_connection::adopt(file_descriptor connected) {
+  auto& my = *state_;
+  my.wire = plain_transport(net::ip::tcp::socket(my.deadline.get_executor()));
+  my.buffer.clear();
+  error_code failure;
+  my.wire->socket().assign(net::ip::tcp::v4(), connected.get(), failure);
+  if (failure) return failure;
+  connected.release();
+  my.wire->socket().set_option(net::ip::tcp::no_delay(true), failure);
+  return failure;
 }
 
 void client_connection::exchange(const client_request& request, std::size_t max_body_bytes,
@@ -190,7 +166,6 @@ void client_connection::exchange(const client_request& request, std::size_t max_
   my.response = {};
   my.max_body_bytes = max_body_bytes;
   my.body_timeout = request.body_timeout;
-  my.on_body = request.on_body;
   my.expect_response();
   my.doing = "send";
   my.wire->write_all(

@@ -1,7 +1,9 @@
-// The client's side of an HTTP/1.1 connection, for webhooks and for `tally`. One step at a
-// time; its owner must live until the step has ended. Runs on the thread of its io_context.
+// The client's side of an HTTP/1.1 connection, where libcurl does not fit: webhooks share an
+// io_context and check each address, and jobs must not load it. Logins use it too. One step at
+// a time; its owner must live until the step has ended. Runs on the thread of its io_context.
 #pragma once
 
+#include "messages/base/file_descriptor.hpp"
 #include "messages/http/transport.hpp"
 
 #include <chrono>
@@ -15,9 +17,6 @@ struct client_request {
   std::string body;
   /// If set, the time for the response's body, from the arrival of its head.
   std::optional<std::chrono::milliseconds> body_timeout{};
-  /// If set, it gets the body of a response with status 200 piece by piece, until it returns
-  /// false. Such a body has no size limit, and `body_timeout` begins again with each piece.
-  std::function<bool(std::string_view)> on_body{};
 };
 
 struct client_response {
@@ -42,6 +41,8 @@ public:
   /// To the first of the addresses that answers.
   void connect(const std::vector<boost::asio::ip::tcp::endpoint>& addresses,
                std::chrono::milliseconds timeout, done_function done);
+  /// Instead of `connect`: takes a connected TCP socket for IPv4, and uses it without TLS.
+  boost::system::error_code adopt(file_descriptor connected);
   /// `request` must live until `done`. Then `response()` has as much as has arrived. Interim
   /// responses (1xx) are skipped.
   void exchange(const client_request& request, std::size_t max_body_bytes,

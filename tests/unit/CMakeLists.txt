@@ -77,6 +77,7 @@ tallymesh_test(unit_tally LABEL unit LINK tallymesh_tally tallymesh_source_optio
 tallymesh_test(unit_sql LABEL unit LINK tallymesh_sql SOURCES tally/sql_values.cpp)
 
 tallymesh_test(unit_sandbox LABEL unit LINK tallymesh_job SOURCES tally/job_sandbox.cpp)
+set_target_properties(unit_sandbox PROPERTIES TALLYMESH_OWN_CHANNEL ON)
 
 tallymesh_test(unit_program LABEL unit SANITIZE LINK tallymesh_contracts
   SOURCES contracts/contract_program_test.cpp contracts/contract_attack_test.cpp)

@@ -33,6 +33,7 @@ foreach(program tally tally_admin tally_job tally_sync tallyd)
   target_link_libraries(next_${program} PRIVATE tallymesh_next ${libraries})
   add_dependencies(extended_tests next_${program})
 endforeach()
+set_target_properties(next_tally_job PROPERTIES TALLYMESH_OWN_CHANNEL ON)
 
 # The release after that one has no link protocol in common with this build.
 set(after_next ${CMAKE_CURRENT_BINARY_DIR}/after_next)

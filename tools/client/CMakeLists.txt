@@ -10,12 +10,19 @@ add_library(tallymesh_client STATIC
 add_library(tallymesh::client ALIAS tallymesh_client)
 tallymesh_target(tallymesh_client)
 target_link_libraries(tallymesh_client
-  PUBLIC tallymesh_text PRIVATE tallymesh_json tallymesh_http Boost::url OpenSSL::SSL OpenSSL::Crypto Threads::Threads)
+  PUBLIC tallymesh_text PRIVATE tallymesh_json Boost::url Threads::Threads)
+
+# Each program that uses the client gets this library, unless it has the property TALLYMESH_OWN_CHANNEL; see channel.hpp.
+add_library(tallymesh_curl_channel STATIC curl_channel.cpp)
+tallymesh_target(tallymesh_curl_channel)
+target_link_libraries(tallymesh_curl_channel PRIVATE tallymesh_messages PkgConfig::curl OpenSSL::SSL OpenSSL::Crypto)
+target_link_libraries(tallymesh_client
+  INTERFACE $<$<NOT:$<BOOL:$<TARGET_PROPERTY:TALLYMESH_OWN_CHANNEL>>>:tallymesh_curl_channel>)
 
 # `cmake --install BUILD --component client` installs it. No other installation includes it.
 set(component COMPONENT client EXCLUDE_FROM_ALL)
 # In link order. It signs typed values, so it needs the parser of contracts.
-set(archives tallymesh_client tallymesh_http tallymesh_json tallymesh_text tallymesh_contracts tallymesh_messages)
+set(archives tallymesh_client tallymesh_curl_channel tallymesh_json tallymesh_text tallymesh_contracts tallymesh_messages)
 install(TARGETS ${archives} ARCHIVE DESTINATION lib/tallymesh ${component})
 install(FILES client.hpp DESTINATION include/tallymesh ${component})
 foreach(header

@@ -2,23 +2,16 @@
 
 #include "messages/api/json.hpp"
 #include "messages/api/operations.hpp"
-#include "messages/http/client_connection.hpp"
 #include "messages/text/json_fields.hpp"
+#include "tools/client/channel.hpp"
 
-#include <boost/asio/io_context.hpp>
-#include <boost/asio/ssl/context.hpp>
 #include <boost/url/encode.hpp>
 #include <boost/url/parse.hpp>
 #include <boost/url/rfc/unreserved_chars.hpp>
 #include <charconv>
-#include <openssl/pem.h>
+#include <utility>
 
 namespace tallymesh::client {
-
-namespace asio = boost::asio;
-using boost::system::error_code;
-
-constexpr std::size_t max_answer_bytes = 64 * 1024 * 1024;
 
 std::string http_target::url() const {
   const auto name = host.find(':') == std::string::npos ? host : "[" + host + "]";
@@ -88,30 +81,6 @@ error error_in(const http_response& response, const http_target& gateway) {
           gateway.url() + ": " + message, code};
 }
 
-static int is_pinned(X509_STORE_CTX* check, void* pinned) {
-  if (X509_cmp(X509_STORE_CTX_get0_cert(check), static_cast<X509*>(pinned)) == 0) return 1;
-  X509_STORE_CTX_set_error(check, X509_V_ERR_CERT_UNTRUSTED);
-  return 0;
-}
-
-static result<void> pin_certificate(SSL_CTX& tls, const std::string& file) {
-  std::error_code ignored;
-  const std::unique_ptr<BIO, void (*)(BIO*)> pem(std::filesystem::is_regular_file(file, ignored)
-                                                     ? BIO_new_file(file.c_str(), "r")
-                                                     : nullptr,
-                                                 BIO_free_all);
-  if (!pem) return make_error(errc::bad_config, file + ": cannot open the certificate");
-  const std::unique_ptr<X509, void (*)(X509*)> pinned(
-      PEM_read_bio_X509(pem.get(), nullptr, nullptr, nullptr), X509_free);
-  const std::unique_ptr<X509_STORE, void (*)(X509_STORE*)> store(X509_STORE_new(),
-                                                                 X509_STORE_free);
-  if (!pinned || !store || X509_STORE_add_cert(store.get(), pinned.get()) != 1)
-    return make_error(errc::bad_config, file + ": expected a certificate in PEM format");
-  SSL_CTX_set1_cert_store(&tls, store.get()); // keeps `pinned` alive
-  SSL_CTX_set_cert_verify_callback(&tls, is_pinned, pinned.get());
-  return {};
-}
-
 static std::optional<std::chrono::seconds> seconds_in(std::string_view header) {
   unsigned seconds = 0;
   if (std::from_chars(header.data(), header.data() + header.size(), seconds).ec != std::errc{})
@@ -123,84 +92,17 @@ struct http_client::state {
   explicit state(http_target gateway) : target(std::move(gateway)) {}
 
   http_target target;
-  asio::io_context io{1};
-  std::optional<tallymesh::http::client_connection> connection;
+  std::string purpose;
+  std::unique_ptr<channel> wire;
 
-  /// Runs one step of the connection until it ends.
-  template <class Start>
-  error_code wait(Start&& start) {
-    error_code outcome;
-    start([&outcome](error_code code) { outcome = code; });
-    io.restart();
-    io.run();
-    return outcome;
-  }
-  error failed(const error_code& code) const {
-    const auto problem = connection->describe(code);
-    auto failure = make_error(errc::unavailable, target.url() + ": " + problem);
-    if (!problem.starts_with("cannot establish TLS")) return failure;
-    if (target.pinned_certificate.empty())
-      failure.reason = "tls_failed";
-    else
-      failure.context += " (expected " + target.pinned_certificate
-                         + "; if that file is new, send HUP to tallyd)";
-    return failure;
-  }
-
-  result<void> connect(std::chrono::milliseconds timeout) {
-    error_code code;
-    const auto found = tallymesh::http::addresses_of(target.host, target.port, code);
-    if (code)
-      return make_error(errc::unavailable,
-                        target.url() + ": cannot find the host: " + code.message());
-    if (!connection && target.tls) {
-      TALLYMESH_TRY(auto tls, tallymesh::http::client_tls(target.ca_file));
-      if (!target.pinned_certificate.empty())
-        TALLYMESH_CHECK(pin_certificate(*tls->native_handle(), target.pinned_certificate));
-      connection.emplace(io, std::move(tls), target.host);
-    }
-    if (!connection) connection.emplace(io, nullptr, target.host);
-    // One at a time, so that an address that never answers does not use up the time of all.
-    std::string failures, reason;
-    for (const auto& address : found) {
-      code = wait([&](auto done) { connection->connect({address}, timeout, done); });
-      if (!code) return {};
-      const auto failure = failed(code);
-      if (found.size() == 1) return failure;
-      failures += (failures.empty() ? "at " : "; at ") + address.address().to_string() + ", "
-                  + failure.context;
-      if (reason.empty()) reason = failure.reason;
-    }
-    return error{errc::unavailable, failures, reason};
-  }
-
-  std::string purpose{};
-
-  tallymesh::http::client_request with_headers(const http_request& request) const {
-    tallymesh::http::client_request out{
-        request.method == http_method::get ? "GET" : "DELETE",
-        request.path,
-        {{"Host", target.url().substr(target.tls ? 8 : 7)}, {"User-Agent", "tally"}},
-        {}};
-    if (!target.token.empty())
-      out.headers.emplace_back("Authorization", "Bearer " + target.token);
-    if (!purpose.empty()) out.headers.emplace_back("Tallymesh-Purpose", purpose);
-    if (request.method == http_method::post) {
-      out.method = "POST";
-      out.headers.emplace_back("Content-Type", request.content_type);
-      out.body = request.body;
-    }
-    if (request.on_body) out.body_timeout = request.timeout;
-    out.on_body = request.on_body;
-    return out;
-  }
-
-  http_response take_response() {
-    auto& in = connection->response();
-    auto retry_after = seconds_in(in.retry_after);
-    if (retry_after) retry_after = std::min(*retry_after, std::chrono::seconds(60));
-    return {in.status, std::move(in.content_type), std::move(in.body), retry_after,
-            seconds_in(in.stale)};
+  http_headers headers_of(const http_request& request) const {
+    http_headers headers{{"Host", target.url().substr(target.tls ? 8 : 7)},
+                         {"User-Agent", "tally"}};
+    if (!target.token.empty()) headers.emplace_back("Authorization", "Bearer " + target.token);
+    if (!purpose.empty()) headers.emplace_back("Tallymesh-Purpose", purpose);
+    if (request.method == http_method::post)
+      headers.emplace_back("Content-Type", request.content_type);
+    return headers;
   }
 };
 
@@ -217,25 +119,19 @@ void http_client::set_purpose(std::string header) { state_->purpose = std::move(
 result<http_response> http_client::send(const http_request& request) {
   auto& my = *state_;
   if (my.target.transport) return my.target.transport(request);
-  const auto outgoing = my.with_headers(request);
-  for (;;) {
-    const bool kept = my.connection && my.connection->is_open();
-    if (!kept)
-      if (auto connected =
-              my.connect(std::min(request.timeout, std::chrono::milliseconds(5000)));
-          !connected)
-        return connected.error();
-    const auto code = my.wait([&](auto done) {
-      my.connection->exchange(outgoing, max_answer_bytes, request.timeout, done);
-    });
-    if (!code) return my.take_response();
-    if (code == asio::error::message_size)
-      return make_error(errc::too_large,
-                        my.target.url() + ": the answer is larger than 64 MiB");
-    // The gateway may have closed an idle connection: try again with a new one.
-    const bool has_streamed = request.on_body && my.connection->response().status != 0;
-    if (!kept || has_streamed || code == asio::error::timed_out) return my.failed(code);
+  if (!my.wire) {
+    TALLYMESH_TRY(my.wire, open_channel(my.target));
   }
+  auto answer = my.wire->exchange(request, my.headers_of(request));
+  if (!answer) {
+    auto failure = answer.error();
+    failure.context.insert(0, my.target.url() + ": ");
+    return failure;
+  }
+  auto retry_after = seconds_in(answer->retry_after);
+  if (retry_after) retry_after = std::min(*retry_after, std::chrono::seconds(60));
+  return http_response{answer->status, std::move(answer->content_type), std::move(answer->body),
+                       retry_after, seconds_in(answer->stale)};
 }
 
 } // namespace tallymesh::client

@@ -7,6 +7,7 @@ add_library(tallymesh_job STATIC
   compare/store.cpp
   compare/totals.cpp
   compare/wording.cpp
+  dialed_channel.cpp
   dialer.cpp
   diff.cpp
   job.cpp
@@ -19,3 +20,4 @@ target_link_libraries(tallymesh_job
   PUBLIC tallymesh_tables PRIVATE tallymesh_http tallymesh_sql PkgConfig::seccomp)
 
 tallymesh_subprogram(job SOURCES main.cpp LINK tallymesh_job)
+set_target_properties(tally_job PROPERTIES TALLYMESH_OWN_CHANNEL ON)

@@ -1,7 +1,7 @@
 #include "tools/job/sandbox.hpp"
 
 #include "messages/base/file_descriptor.hpp"
-#include "messages/http/socket_source.hpp"
+#include "tools/job/dialed_channel.hpp"
 #include "tools/job/dialer.hpp"
 
 #include <arpa/inet.h>
@@ -76,7 +76,7 @@ result<void> connect_through_dialer(const sandbox_limits& limits) {
                       "the gateway is " + limits.host + ", expected an IPv4 address");
   auto channel = start_dialer(gateway);
   TALLYMESH_CHECK(check(!!channel, "starting the dialer"));
-  http::set_socket_source([raw = channel.release()] { return dial(raw); });
+  connect_clients_through(std::move(channel));
   return {};
 }
 

@@ -5,6 +5,7 @@
 
 #include <atomic>
 #include <boost/test/unit_test.hpp>
+#include <cstdlib>
 
 namespace connection_tests {
 
@@ -62,6 +63,63 @@ BOOST_AUTO_TEST_CASE(a_refused_connection_names_the_gateway) {
   BOOST_REQUIRE(!answer.has_value());
   BOOST_TEST(answer.error().context.find(gone.url() + ": cannot connect") == 0u,
              answer.error().context);
+}
+
+BOOST_AUTO_TEST_CASE(a_gateway_that_dies_with_a_request_is_not_reported_as_never_reached) {
+  std::atomic<server*> dying = nullptr;
+  server gate([&](const received_request&) -> std::optional<server_answer> {
+    if (!dying) return server_answer{};
+    dying.load()->refuse_connections();
+    return std::nullopt;
+  });
+  http_client client(gate.target());
+  BOOST_REQUIRE(client.send({.path = "/"}).has_value());
+  dying = &gate;
+  const auto answer = client.send({http_method::post, "/"});
+  BOOST_REQUIRE(!answer.has_value());
+  BOOST_TEST(answer.error().context.starts_with(gate.target().url() + ": cannot get an answer"),
+             answer.error().context);
+}
+
+BOOST_AUTO_TEST_CASE(a_request_goes_unchanged_to_its_gateway_and_nowhere_else) {
+  std::atomic<int> strayed = 0;
+  server other([&](const received_request&) { return ++strayed, server_answer{}; });
+  const auto elsewhere = other.target().url();
+  server gate([&](const received_request& request) {
+    return server_answer{307, request.method + " " + request.path + " " + request.body,
+                         "Location: " + elsewhere + "/\r\nRetry-After: 7\r\n"};
+  });
+  ::setenv("http_proxy", elsewhere.c_str(), 1);
+  ::unsetenv("no_proxy");
+  ::unsetenv("NO_PROXY");
+  http_client client(gate.target());
+  const auto posted = client.send({http_method::post, "/rows/../.?a=%2e", "x"}).value();
+  BOOST_TEST(posted.body == "POST /rows/../.?a=%2e x");
+  BOOST_TEST((posted.retry_after == 7s));
+  BOOST_TEST(client.send({http_method::remove, "/rows/.."}).value().body == "DELETE /rows/.. ");
+  BOOST_TEST(strayed == 0);
+  ::unsetenv("http_proxy");
+}
+
+BOOST_AUTO_TEST_CASE(an_answer_that_breaks_off_or_exceeds_a_limit_is_an_error) {
+  const std::string ok = "HTTP/1.1 200 OK\r\n";
+  std::string long_head = ok;
+  while (long_head.size() <= 256 * 1024)
+    long_head += "A: " + std::string(1000, 'a') + "\r\n";
+  const std::pair<std::string, errc> cases[] = {
+      {ok, errc::unavailable},
+      {"HTTP/1.1 100 Continue\r\n\r\n", errc::unavailable},
+      {ok + "Content-Length: 2\r\n\r\n1", errc::unavailable},
+      {ok + "Transfer-Encoding: chunked\r\n\r\n1\r\n1\r\n", errc::unavailable},
+      {"no HTTP\r\n\r\n", errc::unavailable},
+      {long_head + "\r\n", errc::unavailable},
+      {ok + "Content-Length: 67108865\r\n\r\n", errc::too_large},
+      {ok + "\r\n" + std::string(64 * 1024 * 1024 + 1, 'x'), errc::too_large}};
+  for (const auto& bad : cases) {
+    server gate([&](const received_request&) { return server_answer{0, bad.first}; });
+    const auto answer = http_client(gate.target()).send({.path = "/"});
+    BOOST_TEST((!answer && answer.error().code == bad.second), bad.first.substr(0, 60));
+  }
 }
 
 BOOST_AUTO_TEST_CASE(a_refusal_shows_its_detail_and_code) {

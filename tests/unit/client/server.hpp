@@ -21,7 +21,7 @@ struct received_request {
 };
 /// A handler that returns nothing closes the connection without an answer.
 struct server_answer {
-  unsigned status = 200;
+  unsigned status = 200; ///< 0: sends only the bytes of `body`, and closes the connection
   std::string body;
   std::string headers; ///< complete lines, each ending with \r\n
 };
@@ -60,6 +60,9 @@ public:
       each.join();
     ::close(listener_);
   }
+
+  /// Open connections stay.
+  void refuse_connections() { ::shutdown(listener_, SHUT_RDWR); }
 
   http_target target() const { return {false, "127.0.0.1", port_, "secret-token", ""}; }
 
@@ -112,6 +115,10 @@ private:
       buffer.erase(0, length);
       const auto reply = answer_(seen);
       if (!reply) return;
+      if (reply->status == 0) {
+        ::send(connection, reply->body.data(), reply->body.size(), MSG_NOSIGNAL);
+        return;
+      }
       const auto text = "HTTP/1.1 " + std::to_string(reply->status)
                         + " X\r\nContent-Type: application/json\r\n" + reply->headers
                         + "Content-Length: " + std::to_string(reply->body.size()) + "\r\n\r\n"
