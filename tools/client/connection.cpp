@@ -132,6 +132,7 @@ result<void> connection::repeat(retry policy, std::chrono::milliseconds timeout,
 
 result<std::string> connection::exchange(http_request request, retry policy) {
   if (request.timeout == 0ms) request.timeout = options_.timeout;
+  request.is_repeatable = policy != retry::never;
   std::string body;
   TALLYMESH_CHECK(repeat(policy, request.timeout, [&](http_client& gateway) -> result<void> {
     TALLYMESH_TRY(body, successful_body(gateway, request));

@@ -140,6 +140,7 @@ private:
            && set(CURLOPT_DNS_CACHE_TIMEOUT, 0L) // a gateway can move to another address
            && set(CURLOPT_QUICK_EXIT, 1L)        // a timeout does not wait for the resolver
            && set(CURLOPT_NOSIGNAL, 1L)
+           && set(CURLOPT_FRESH_CONNECT, long{!request_.is_repeatable})
            && set(CURLOPT_SSLVERSION, long{CURL_SSLVERSION_TLSv1_2})
            && set(CURLOPT_SSL_VERIFYHOST, trust_.pinned ? 0L : 2L) && set(CURLOPT_CAINFO, none)
            && set(CURLOPT_CAPATH, none);
@@ -254,7 +255,10 @@ private:
     if (stage_ == stage::connecting)
       return make_error(errc::unavailable, "cannot connect: " + cause);
     if (stage_ == stage::sent)
-      return make_error(errc::unavailable, "cannot get an answer: " + cause);
+      return make_error(
+          errc::unavailable,
+          "cannot get an answer: " + cause
+              + (request_.is_repeatable ? "" : "; the request may have been executed"));
     const auto problem = "cannot establish TLS: " + cause;
     if (!trust_.pinned) return {errc::unavailable, problem, "tls_failed"};
     return make_error(errc::unavailable, problem + " (expected " + gateway_.pinned_certificate
@@ -287,6 +291,7 @@ public:
     static const auto initialised = curl_global_init(CURL_GLOBAL_DEFAULT);
     if (!connections_ && initialised == CURLE_OK) connections_.reset(curl_multi_init());
     if (!connections_) return make_error(errc::unavailable, "cannot start libcurl");
+    curl_multi_setopt(connections_.get(), CURLMOPT_MAXCONNECTS, 1L); // that are kept while idle
     return transfer(connections_.get(), gateway_, trust_, request).run(headers);
   }
 

@@ -1,4 +1,4 @@
-// A blocking HTTP/1.1 client with one persistent connection, over TCP or TLS.
+// A blocking HTTP/1.1 client with one persistent connection, over TCP or TLS. It uses libcurl.
 // Each object belongs to one thread at a time.
 #pragma once
 
@@ -74,6 +74,8 @@ struct http_request {
   /// If set, it gets the body of a response with status 200 piece by piece, until it returns
   /// false, which ends the request with an error. The timeout applies to each piece.
   std::function<bool(std::string_view)> on_body{};
+  /// False if it must not arrive twice. Reads and operations with an id may.
+  bool is_repeatable = true;
 };
 
 struct http_response {
@@ -91,10 +93,12 @@ public:
   http_client(http_client&&) noexcept;
   http_client& operator=(http_client&&) noexcept;
 
-  /// Connects if necessary. If an idle connection was closed, sends the request again over a
-  /// new one, so use it only for requests that can be repeated: reads, and operations with an
-  /// id. Errors: unavailable (the reason "tls_failed" suggests another `ca_file`), bad_config
-  /// (a certificate file), too_large (answer above 64 MiB).
+  /// Connects if necessary. If a kept connection ends without an answer, we cannot tell whether
+  /// the gateway closed it as idle, or died after it had executed the request. A repeatable
+  /// request is then sent again over a new connection. Any other one gets a new connection from
+  /// the start, and is sent once.
+  /// Errors: unavailable (the reason "tls_failed" suggests another `ca_file`), bad_config (a
+  /// certificate file), too_large (answer above 64 MiB), unsupported (libcurl lacks OpenSSL).
   result<http_response> send(const http_request& request);
 
   const http_target& target() const;

@@ -20,6 +20,7 @@ public:
     TALLYMESH_INVARIANT(!request.on_body); // no job follows events
     const http::client_request outgoing{to_string(request.method), request.path, headers,
                                         request.body};
+    if (!request.is_repeatable) connection_.close();
     for (;;) {
       const bool is_reused = connection_.is_open();
       if (!is_reused) TALLYMESH_CHECK(connect());

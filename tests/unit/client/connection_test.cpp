@@ -245,6 +245,20 @@ BOOST_AUTO_TEST_CASE(administration_is_repeated_only_while_the_node_is_catching_
   BOOST_TEST(requests == 2);
 }
 
+BOOST_AUTO_TEST_CASE(administration_is_not_sent_again_if_its_answer_is_lost) {
+  std::atomic<int> rotations = 0;
+  server gate([&](const received_request& request) -> std::optional<server_answer> {
+    if (request.method == "GET") return server_answer{};
+    ++rotations;
+    return std::nullopt;
+  });
+  connection node(gate.target(), {.retry_for = 5s});
+  BOOST_REQUIRE(node.is_ready()); // leaves a connection open
+  const auto answer = node.rotate_webhook("w");
+  BOOST_TEST((!answer && answer.error().context.ends_with("may have been executed")));
+  BOOST_TEST(rotations == 1);
+}
+
 BOOST_AUTO_TEST_CASE(retries_end_when_their_time_is_over) {
   server gate([](const received_request&) { return server_answer{503, "{}"}; });
   int waits = 0;
