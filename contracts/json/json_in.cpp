@@ -850,7 +850,7 @@ class draft {
 public:
   draft(const reading_rules& rules, checked_operation& out)
       : rules_(rules), out_(*out.content), client_id_(out.client_id),
-        encrypted_values_(out.encrypted_values) {}
+        encrypted_values_(out.encrypted_values), refused_step_(out.refused_step) {}
 
   result<void> read(const json::object& object) {
     TALLYMESH_CHECK(read_id(object));
@@ -982,8 +982,10 @@ private:
                         "an operation has either \"steps\", or contract, action and arguments");
     value_list steps;
     for (const auto& each : *step_list)
-      if (const auto read = read_step(each, steps); !read)
-        return within("step " + std::to_string(steps.size() + 1), read.error());
+      if (const auto read = read_step(each, steps); !read) {
+        refused_step_ = steps.size() + 1;
+        return within("step " + std::to_string(*refused_step_), read.error());
+      }
     out_.action = transaction_action;
     put(only_step_.arguments(), "steps", std::move(steps));
     if (part_of_) put(only_step_.arguments(), "part_of", to_bytes(part_of_->raw));
@@ -1089,6 +1091,7 @@ private:
   operation& out_;
   std::optional<operation_id>& client_id_;
   std::size_t& encrypted_values_;
+  std::optional<std::uint64_t>& refused_step_;
   bool given_validity_ = false, has_encrypted_fields_ = false;
   step_reader only_step_{rules_, out_};
   const json::value *steps_ = nullptr, *order_ = nullptr;

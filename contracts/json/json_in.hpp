@@ -56,6 +56,8 @@ struct checked_operation {
   /// The number of its values for encrypted fields. Unless `content` is signed they are still
   /// clear, and it must not leave the gateway like this.
   std::size_t encrypted_values = 0;
+  /// If one step of a transaction has caused the error in `content`: its number, from 1.
+  std::optional<std::uint64_t> refused_step{};
 };
 
 /// Checks everything that needs no table: form, names, types, rights and size. Reuses its

@@ -106,8 +106,10 @@ struct refused_line {
   one_of<"refused"> status;
   std::string code, detail;
   std::uint64_t line = 0; ///< From 1
+  /// The step of a transaction that was refused, from 1
+  std::optional<std::uint64_t> step;
 };
-BOOST_DESCRIBE_STRUCT(refused_line, (), (id, status, code, detail, line))
+BOOST_DESCRIBE_STRUCT(refused_line, (), (id, status, code, detail, line, step))
 
 struct skipped_line {
   std::string id;

@@ -5,7 +5,6 @@
 #include "tools/client/set_builder.hpp"
 
 #include <algorithm>
-#include <charconv>
 
 namespace tallymesh::client {
 
@@ -30,15 +29,10 @@ bool comes_later(std::string_view code) {
   return code == "overloaded" || code == "unavailable" || code == "archived";
 }
 
-/// Removes "step 3: " from the refusal of a transaction, and returns the number; otherwise 0.
-std::size_t take_step(std::string& why) {
-  constexpr std::string_view word = "step ";
-  std::size_t step = 0;
-  if (!why.starts_with(word)) return 0;
-  const auto* end =
-      std::from_chars(why.data() + word.size(), why.data() + why.size(), step).ptr;
-  why.erase(0, end + 2 - why.data());
-  return step;
+/// We name the line of the file instead of the step, which means nothing to its author.
+std::string detail_without_step(const api::refused_line& refused) {
+  const auto prefix = "step " + std::to_string(refused.step.value_or(0)) + ": ";
+  return refused.detail.substr(refused.detail.starts_with(prefix) ? prefix.size() : 0);
 }
 
 /// Integers in a result are texts. 0 if it is none.
@@ -515,9 +509,7 @@ bool loader::account(lane& mine, chunk& rows, std::string_view answer) {
     if (!rows[at].members.empty() && (executed || is_refused)) {
       count_set(rows[at], executed, executed ? executed->result : refused->code, of_sets);
     } else if (is_refused) {
-      auto why = refused->detail;
-      const auto step = take_step(why);
-      refuse(rows[at], step, std::move(why), refused->code);
+      refuse(rows[at], refused->step.value_or(0), detail_without_step(*refused), refused->code);
     } else if (const auto* tried = std::get_if<api::tried_line>(&*parsed)) {
       const auto& effect = tried->effect;
       ++(effect == "new"         ? summary_.created

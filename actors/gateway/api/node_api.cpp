@@ -125,7 +125,7 @@ void node_api::submit_encrypted(const requester& author, encrypted_operations en
   client->operations.resize(operations.size());
   for (std::size_t i = 0; i < operations.size(); ++i) {
     warn_if_executed(author, operations[i]);
-    auto& [content, client_id, encrypted_values] = operations[i];
+    auto& [content, client_id, encrypted_values, refused_step] = operations[i];
     auto& status = client->result.operations[i];
     if (!content) {
       if (content.error().code == errc::forbidden) author.trail->fail(content.error());

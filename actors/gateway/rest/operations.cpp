@@ -46,11 +46,12 @@ result<operation_lines> read_operations(const call& handled, bool is_ndjson,
 }
 
 api::refused_line refused_line(const std::optional<operation_id>& id, const error& refusal,
-                               std::size_t line) {
+                               std::size_t line, std::optional<std::uint64_t> step) {
   return {.id = if_set(id ? id->hex() : ""),
           .code = std::string(refusal.name()),
           .detail = valid_utf8(refusal.context),
-          .line = line};
+          .line = line,
+          .step = step};
 }
 
 void add_line(response& lines, const auto& line) {
@@ -61,6 +62,7 @@ void add_line(response& lines, const auto& line) {
 
 response result_lines(const contracts::mesh_facts& mesh, const submission_result& result,
                       const std::vector<std::size_t>& numbers,
+                      const std::vector<std::optional<std::uint64_t>>& refused_steps,
                       std::span<const skipped_line> skipped) {
   constexpr std::size_t usual_line_bytes = 384;
   response out{result.is_stopping ? 503u : 200u, ndjson_type};
@@ -76,7 +78,7 @@ response result_lines(const contracts::mesh_facts& mesh, const submission_result
     const auto& status = result.operations[i];
     if (status.state == operation_state::refused) {
       is_busy = is_busy || status.refusal.code == errc::overloaded;
-      add_line(out, refused_line(status.id, status.refusal, numbers[i]));
+      add_line(out, refused_line(status.id, status.refusal, numbers[i], refused_steps[i]));
     } else {
       add_line(out, published_status(mesh, status));
     }
@@ -88,12 +90,16 @@ response result_lines(const contracts::mesh_facts& mesh, const submission_result
 
 void submit_lines(const call& handled, operation_lines lines, wait_options wait,
                   const responder& respond, std::vector<skipped_line> skipped = {}) {
+  std::vector<std::optional<std::uint64_t>> refused_steps;
+  for (const auto& each : lines.operations)
+    refused_steps.push_back(each.refused_step);
   handled.api.submit(handled.caller, std::move(lines.operations), wait,
                      respond.after<submission_result>(
                          [&api = handled.api, numbers = std::move(lines.numbers),
+                          refused_steps = std::move(refused_steps),
                           skipped = std::move(skipped)](const submission_result& result) {
                            return result_lines(api.node.rules()->mesh(), result, numbers,
-                                               skipped);
+                                               refused_steps, skipped);
                          }));
 }
 
@@ -155,12 +161,12 @@ result<response> try_out(const call& handled, const operation_lines& lines) {
   TALLYMESH_TRY(const auto effects, try_operations(context, encrypted));
   response out{200, ndjson_type};
   for (std::size_t i = 0; i < effects.size(); ++i) {
-    const auto& [content, client_id, encrypted_values] = lines.operations[i];
+    const auto& [content, client_id, encrypted_values, refused_step] = lines.operations[i];
     if (effects[i])
       add_line(out, api::tried_line{.id = content->id.hex(), .effect = *effects[i]});
     else
       add_line(out, refused_line(content ? content->id : client_id, effects[i].error(),
-                                 lines.numbers[i]));
+                                 lines.numbers[i], refused_step));
   }
   return out;
 }
@@ -172,7 +178,8 @@ result<response> prepared_lines(const encrypted_operations& prepared,
     const auto& checked = prepared.operations[i];
     if (!checked.content) {
       if (!is_ndjson) return checked.content.error();
-      add_line(out, refused_line(checked.client_id, checked.content.error(), numbers[i]));
+      add_line(out, refused_line(checked.client_id, checked.content.error(), numbers[i],
+                                 checked.refused_step));
       continue;
     }
     api::prepared_line line{.id = checked.content->id.hex()};

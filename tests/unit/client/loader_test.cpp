@@ -205,6 +205,19 @@ BOOST_AUTO_TEST_CASE(only_operations_without_a_receipt_are_sent_again) {
   BOOST_TEST(twice == 4u);
 }
 
+BOOST_AUTO_TEST_CASE(a_refused_transaction_names_the_row_of_its_step_whatever_the_wording) {
+  server gate([](const received_request&) {
+    return server_answer{
+        200, line_of(api::refused_line{
+                 .code = "wrong_type", .detail = "no number", .line = 1, .step = 2})};
+  });
+  loader sending({gate.target()}, {"divisions", "cities"}, small());
+  BOOST_TEST(sending.add_transaction(0, {row(10), row(20), row(30)}, [] {}));
+  const auto done = sending.finish([] {}).value();
+  BOOST_REQUIRE(done.first_refused.size() == 1);
+  BOOST_TEST(done.first_refused.front().line == 20u);
+}
+
 BOOST_AUTO_TEST_CASE(refused_rows_are_listed_by_line_number) {
   ledger held;
   server gate([&](const received_request& x) -> std::optional<server_answer> {

@@ -297,6 +297,16 @@ BOOST_AUTO_TEST_CASE(lines_are_answered_in_order_and_a_bad_one_does_not_affect_o
   BOOST_TEST(text_of(lines[3], "result") == "done");
 }
 
+BOOST_AUTO_TEST_CASE(a_refused_line_names_the_step_of_its_transaction) {
+  test_gateway at;
+  const auto body = R"({"steps":[)" + store_city("4301", "长沙市", "43") + ","
+                    + store_city("43015", "too long", "43") + "]}";
+  const auto answer = at.post(body, "?wait=finalized", test_gateway::ndjson);
+  const auto lines = lines_of(answer.get().body);
+  BOOST_TEST_REQUIRE(lines.size() == 1u);
+  BOOST_TEST(lines[0].at("step").to_number<int>() == 2);
+}
+
 BOOST_AUTO_TEST_CASE(one_id_on_two_lines_of_a_request_is_refused_the_second_time) {
   test_gateway at;
   const auto line = with_id(store_city("4301", "长沙市", "43"), an_id);
