@@ -18,7 +18,7 @@
 
 namespace tallymesh::contracts {
 
-static constexpr std::string_view invalid_rows_table = "mesh.misfits";
+static constexpr std::string_view invalid_rows_table = "mesh.invalid_rows";
 
 bool read_rights::is_in_scope(const table& declared) const {
   return reader.scopes.allows(permission::read, declared.contract_name());

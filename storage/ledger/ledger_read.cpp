@@ -353,10 +353,11 @@ result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& direct
   environment::description about;
   about.version = version;
   about.store = "ledger";
-  about.databases = {
-      "blocks",  "operations", "rows",      "indexes", "tables",     "hidden",   "erasing",
-      "changed", "epochs",     "usage",     "heads",   "unreadable", "mentions", "versions",
-      "runs",    "segments",   "discarded", "kept",    "authors",    "retired",  "checkpoints"};
+  about.databases = {"blocks",     "operations", "rows",          "indexes",  "tables",
+                     "hidden",     "erasing",    "changed",       "epochs",   "usage",
+                     "heads",      "unreadable", "erasure_index", "versions", "runs",
+                     "segments",   "discarded",  "kept",          "authors",  "retired",
+                     "checkpoints"};
   about.chain = domain.chain;
   about.has_random_reads = true;
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));

@@ -15,7 +15,6 @@ extern template result<handover> decode<handover>(bytes_view);
 
 namespace tallymesh::storage::ledger_records {
 
-/// In the file, `erasure_index` has the name "mentions".
 constexpr database blocks = 0, operations = 1, rows = 2, indexes = 3, tables = 4, hidden = 5,
                    erasing = 6, changed = 7, epochs = 8, usage = 9, heads = 10, unreadable = 11,
                    erasure_index = 12, versions = 13, run_pages = 14, segments = 15,

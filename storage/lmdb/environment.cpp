@@ -54,9 +54,9 @@ errc code_for(int code) {
 
 bool means_full(int code) { return code == ENOSPC || code == EDQUOT || code == EFBIG; }
 
-error io_error(errc kind, const std::string& what, int code) {
+error io_error(errc kind, const std::string& context, int code) {
   return {kind,
-          what + ": " + text_for(code),
+          context + ": " + text_for(code),
           {},
           means_full(code) ? error_tag::disk_full : error_tag::none};
 }
@@ -95,8 +95,8 @@ std::string text_for(int code) {
   return mdb_strerror(code);
 }
 
-void fail_io(const std::string& what, int code) {
-  throw failure{io_error(errc::storage, what, code)};
+void fail_io(const std::string& context, int code) {
+  throw failure{io_error(errc::storage, context, code)};
 }
 
 void sync_directory(const std::filesystem::path& path) {

@@ -202,8 +202,9 @@ void walk(const transaction& tx, database in, bytes_view from, bytes_view to, bo
 /// Describes `code`, which is errno or an error of LMDB, in one line. If it means that the disk
 /// is full, the text says so.
 std::string text_for(int code);
-/// Fails with storage: `what`, then the text for `code`. A full disk gets error_tag::disk_full.
-[[noreturn]] void fail_io(const std::string& what, int code);
+/// Fails with storage: `context`, then the text for `code`. A full disk gets
+/// error_tag::disk_full.
+[[noreturn]] void fail_io(const std::string& context, int code);
 error describe(const std::filesystem::filesystem_error& thrown);
 /// Makes the names of the files in a directory durable. Fails with storage.
 void sync_directory(const std::filesystem::path& path);

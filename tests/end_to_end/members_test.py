@@ -360,7 +360,7 @@ class Logins(WithAccounts):
         for operation in (
             step("mesh.change_account", name=self.name, active=True),
             step("mesh.remove_node", name="hq"),
-            step("mesh.approve", proposal="0" * 32, delete_misfits="coop"),
+            step("mesh.approve", proposal="0" * 32, delete_invalid_rows="coop"),
             step("mesh.add_account", name="thief", scopes=["erase:bank"]),
             step("mesh.change_account", name=self.name, grant_scopes=["write", "settle"]),
         ):
@@ -393,7 +393,7 @@ class Members(WithAccounts):
         )
         mesh.tally("contract", "propose", scratch / "bank.lua")
         proposal = wait_for(lambda: [row["id"] for row in rows("mesh.proposals") if row["state"] == "voting"])[0]
-        self.assertIn("is for a change that waits", run("contract", "approve", proposal, "--delete-misfits", "service").stderr)
+        self.assertIn("is for a change that waits", run("contract", "approve", proposal, "--delete-invalid-rows", "service").stderr)
         card("service", 1, "a")
         card("coop", 1, "b")
         card("coop", 1, "a")  # the honest row is the newer one
@@ -406,7 +406,7 @@ class Members(WithAccounts):
         for node in ("hq", "coop", "platform"):
             mesh.tally("contract", "approve", proposal, "--node", node)
         wait_for(lambda: rows("mesh.progress")[0]["phase"] == "waiting")
-        self.assertRegex(run("contract", "status", proposal).stdout, "(?s)service,1 +service +not_unique.*--delete-misfits NODE")
+        self.assertRegex(run("contract", "status", proposal).stdout, "(?s)service,1 +service +not_unique.*--delete-invalid-rows NODE")
 
         height = json.loads(mesh.tally("node", "checkpoint", "--now", "--timeout", "60", "-o", "json"))["height"]
         mesh.tally("down", "--node", "platform")
@@ -415,9 +415,9 @@ class Members(WithAccounts):
         self.assertIn(f"joined from the checkpoint at height {height}", (mesh.directory / "platform/tallyd.log").read_text())
 
         for node in ("hq", "coop"):
-            mesh.tally("contract", "approve", proposal, "--delete-misfits", "service", "--node", node)
+            mesh.tally("contract", "approve", proposal, "--delete-invalid-rows", "service", "--node", node)
         self.assertEqual(len(rows("bank.cards")), 2)
-        mesh.tally("contract", "approve", proposal, "--delete-misfits", "service", "--node", "service")
+        mesh.tally("contract", "approve", proposal, "--delete-invalid-rows", "service", "--node", "service")
         wait_for(lambda: rows("mesh.proposals")[0]["state"] == "accepted")
         self.assertEqual(([row["node"] for row in rows("bank.cards")], rows("bank.charges"), rows("bank.disputes")), (["coop"], [], []))
         self.assertEqual(len(mesh.get("/v1/tables/bank.cards/rows?number=a&consistency=latest", "platform")["rows"]), 1)

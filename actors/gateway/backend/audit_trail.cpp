@@ -62,7 +62,7 @@ void add_with_keys(std::vector<api::audit_entry>& entries, api::audit_entry entr
 /// contracts and copies all the time, and ask for new erasures.
 bool is_routine_poll(std::string_view table, std::uint64_t rows) {
   if (table == "erasure.copies") return true;
-  return table.starts_with("mesh.") ? table != "mesh.misfits"
+  return table.starts_with("mesh.") ? table != "mesh.invalid_rows"
                                     : table == "erasure.erasures" && rows == 0;
 }
 

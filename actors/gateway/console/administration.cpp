@@ -80,7 +80,7 @@ result<void> check_node_vote(const query_context& context, const std::string& ac
 
 result<void> check_administration(const query_context& context, const operation& sent) {
   const auto& action = sent.action;
-  if (action == "approve" && map_view(sent.arguments).has("delete_misfits"))
+  if (action == "approve" && map_view(sent.arguments).has("delete_invalid_rows"))
     return refused("vote to delete rows");
   if (action == "approve" || action == "reject" || action == "set_display_name") return {};
   if (action == "add_account" || action == "change_account")

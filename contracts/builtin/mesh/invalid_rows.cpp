@@ -8,7 +8,7 @@ namespace tallymesh::contracts::lifecycle {
 
 namespace {
 
-constexpr std::string_view invalid_rows_table_name = "mesh.misfits";
+constexpr std::string_view invalid_rows_table_name = "mesh.invalid_rows";
 
 /// What `invalid_rows_of` says about the recorded row now; empty if it is resolved.
 result<std::vector<activation_refusal>, refusal>
@@ -16,7 +16,7 @@ present_invalid_rows(transaction& tx, const value_map& recorded) {
   const auto* subject = tx.rules().find_table(text_in(recorded, "table"));
   if (subject == nullptr || !subject->change
       || subject->change->phase != change_phase::building)
-    return refuse(outcome::wrong_state, "misfits");
+    return refuse(outcome::wrong_state, "invalid_rows");
   const auto& key = *find(recorded, "row_key")->as<bytes>();
   TALLYMESH_TRY(const auto stored, tx.held(*subject, key));
   const auto fits = stored.row ? tx.check_next_version(*subject->change, key, *stored.row)
@@ -97,11 +97,11 @@ result<remaining_invalid_rows, refusal> recheck_invalid_rows(transaction& tx,
   const auto& invalid_rows = *tx.rules().find_table(invalid_rows_table_name);
   TALLYMESH_TRY(const auto prefix, transaction::encode_prefix(invalid_rows, invalid_rows.key,
                                                               {text_in(progress, "proposal")}));
-  const auto* first = find(progress, "first_misfit");
+  const auto* first = find(progress, "first_invalid_row");
   const auto& from = first == nullptr ? prefix : *first->as<bytes>();
-  remaining_invalid_rows left{number_in(progress, "misfits"), from};
+  remaining_invalid_rows left{number_in(progress, "invalid_rows"), from};
   TALLYMESH_TRY(const auto page, tx.stored_rows(invalid_rows, from, 4 * max_step_invalid_rows));
-  const auto creator = tx.rules().mesh().index_of(text_in(progress, "deletes_misfits"));
+  const auto creator = tx.rules().mesh().index_of(text_in(progress, "deletes_invalid_rows"));
   // Removed records leave their keys behind, and a scan pays for these. So `first` moves past
   // the resolved ones, and stops at the first that remains.
   bool is_resolved_so_far = true;

@@ -1,5 +1,5 @@
-// The table mesh.misfits: the rows that do not fit an approved version. Its change waits until
-// they are corrected, so that no single account can defeat a vote by storing a row.
+// The table mesh.invalid_rows: the rows that do not fit an approved version. Its change waits
+// until they are corrected, so that no single account can defeat a vote by storing a row.
 // CONTRACTS.md explains it. Pure; one thread.
 #pragma once
 
@@ -17,7 +17,7 @@ result<std::int64_t, refusal> record_invalid_rows(transaction& tx, const std::st
 
 struct remaining_invalid_rows {
   std::int64_t count = 0;
-  bytes first;              ///< the key of `mesh.misfits` at which the next step begins
+  bytes first;              ///< the key of `mesh.invalid_rows` at which the next step begins
   bool has_changed = false; ///< false: the step would be useless
 };
 /// Checks the first recorded rows again, for about step_gas, and removes the records of those

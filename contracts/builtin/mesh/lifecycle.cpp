@@ -358,7 +358,7 @@ result<count, refusal> count_votes(transaction& tx, std::string_view proposal,
     if (known != nullptr && known->is_active && is_voter(mesh, text_in(each, "node"))
         && is_named(rules.approve, *actor_named(mesh, name), known->is_admin))
       ++(flag_in(each, "approve")
-                 && (creator.empty() || text_in(each, "delete_misfits") == creator)
+                 && (creator.empty() || text_in(each, "delete_invalid_rows") == creator)
              ? counted.yes
              : counted.no);
   }
@@ -511,10 +511,10 @@ public:
     };
     TALLYMESH_TRY(const auto done, as_migration(tx_, proposal_, visit_rows));
     TALLYMESH_TRY(const auto added, record_invalid_rows(tx_, id_, done.invalid_rows));
-    const auto invalid_rows = number_in(progress, "misfits") + added;
+    const auto invalid_rows = number_in(progress, "invalid_rows") + added;
     const auto rows = number_in(progress, "rows") + static_cast<std::int64_t>(done.rows);
     TALLYMESH_CHECK(save_step(number_in(progress, "step") + 1,
-                              make_row({{"misfits", invalid_rows}, {"rows", rows}}),
+                              make_row({{"invalid_rows", invalid_rows}, {"rows", rows}}),
                               done.cursor ? value(*done.cursor) : value()));
     return done.is_last ? continue_after(table, invalid_rows > 0) : result<void, refusal>();
   }
@@ -577,10 +577,10 @@ private:
   result<void, refusal> check_invalid_rows(const value_map& progress) {
     TALLYMESH_TRY(auto left, as_migration(tx_, proposal_,
                                           [&] { return recheck_invalid_rows(tx_, progress); }));
-    TALLYMESH_CHECK(
-        save_step(number_in(progress, "step") + 1,
-                  make_row({{"first_misfit", std::move(left.first)}, {"misfits", left.count}}),
-                  or_null(progress, "cursor")));
+    TALLYMESH_CHECK(save_step(
+        number_in(progress, "step") + 1,
+        make_row({{"first_invalid_row", std::move(left.first)}, {"invalid_rows", left.count}}),
+        or_null(progress, "cursor")));
     return left.count == 0 ? switch_versions() : result<void, refusal>();
   }
 
@@ -765,11 +765,11 @@ result<void, refusal> decide_on_invalid_rows(transaction& tx, const std::string&
   if (!asked_for.empty() && !tx.rules().mesh().index_of(asked_for))
     return refused("unknown_party");
   value decided;
-  for (const auto& node : {text_in(*progress, "deletes_misfits"), asked_for}) {
+  for (const auto& node : {text_in(*progress, "deletes_invalid_rows"), asked_for}) {
     TALLYMESH_TRY(const auto votes, count_votes(tx, proposal, rules, node));
     if (!node.empty() && votes.yes >= rules.approvals) decided = node;
   }
-  return tx.put(progress_table, {{"deletes_misfits", decided}, {"proposal", proposal}});
+  return tx.put(progress_table, {{"deletes_invalid_rows", decided}, {"proposal", proposal}});
 }
 
 result<void, refusal> vote(transaction& tx, bool approve, const value_map& arguments) {
@@ -786,10 +786,10 @@ result<void, refusal> vote(transaction& tx, bool approve, const value_map& argum
                        {"proposal", text_in(arguments, "proposal")},
                        {"time_ms", facts.time_ms}});
   put(row, "reason", or_null(arguments, "reason"));
-  put(row, "delete_misfits", or_null(arguments, "delete_misfits"));
+  put(row, "delete_invalid_rows", or_null(arguments, "delete_invalid_rows"));
   TALLYMESH_CHECK(tx.put("mesh.approvals", row));
   TALLYMESH_CHECK(decide_on_invalid_rows(tx, text_in(proposal, "id"), rules,
-                                         text_in(arguments, "delete_misfits")));
+                                         text_in(arguments, "delete_invalid_rows")));
   return decide(tx, std::move(proposal));
 }
 

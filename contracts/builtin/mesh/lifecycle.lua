@@ -71,7 +71,7 @@ return {
     },
     -- The rows for which a version waits, or that have prevented it. A gateway shows each to those who may
     -- read that row. `id` is a digest of `row_key`.
-    misfits = {
+    invalid_rows = {
       key    = { "proposal", "table", "id" },
       fields = { proposal = id, table = long, id = digest, row = text{max=600}, row_key = row_key,
                  cause = name, detail = text{max=64}, creator = optional(name) }, -- a party
@@ -95,14 +95,14 @@ return {
       key    = { "proposal" },
       fields = { proposal = id, contract = name,
                  phase = one_of{"building", "waiting", "finishing", "undoing", "done"},
-                 misfits = optional(natural), -- its rows in that table
-                 first_misfit = optional(row_key), -- it has none before this key
-                 deletes_misfits = optional(name), -- of this party, as the voters have decided
+                 invalid_rows = optional(natural), -- its rows in that table
+                 first_invalid_row = optional(row_key), -- it has none before this key
+                 deletes_invalid_rows = optional(name), -- of this party, as the voters have decided
                  table = optional(long), cursor = optional(row_key), rows = natural,
                  step = natural, ready = optional(voters), -- that have kept up with the steps
                  height = natural, phase_ms = int64, time_ms = int64 },
       read   = anyone,
-      hide   = { cursor = {}, first_misfit = {} },
+      hide   = { cursor = {}, first_invalid_row = {} },
     },
     -- For a version of a table: the number under which each index is stored, and since and
     -- until when older rows are converted as they are read.
@@ -127,7 +127,7 @@ return {
     approvals = {
       key    = { "proposal", "node" },
       fields = { proposal = id, node = name, account = long, approve = bool,
-                 delete_misfits = optional(name), reason = optional(why), time_ms = int64 },
+                 delete_invalid_rows = optional(name), reason = optional(why), time_ms = int64 },
       index  = { {"proposal"} },
       read   = anyone,
     },
@@ -318,7 +318,7 @@ return {
       params = { table = long, step = natural } },
     approve = { may = anyone, doc = "Vote for a proposal in the name of one's node.",
       params = { proposal = id, reason = optional(why),
-                 delete_misfits = optional(name) } }, -- the party whose rows that do not fit are deleted
+                 delete_invalid_rows = optional(name) } }, -- the party whose rows that do not fit are deleted
     reject = { may = anyone, doc = "Vote against a proposal in the name of one's node, or to cancel its steps.",
       params = { proposal = id, reason = optional(why) } },
     withdraw = { may = anyone, doc = "Take one's own proposal back.",

@@ -243,7 +243,7 @@ struct steps_fixture {
   std::set<std::string> invalid_rows() {
     std::set<std::string> all;
     run("clerk", "hq", [&](transaction& tx) -> result<void, refusal> {
-      TALLYMESH_TRY(const auto rows, tx.range("mesh.misfits", {proposal}, SIZE_MAX));
+      TALLYMESH_TRY(const auto rows, tx.range("mesh.invalid_rows", {proposal}, SIZE_MAX));
       for (const auto& each : rows)
         all.insert(text_in(each, "row") + " " + text_in(each, "cause"));
       return {};

@@ -58,7 +58,7 @@ result<void> add_progress(client::connection& client, json::value& details) {
 
 /// The key of the row that has prevented the version; empty if the account may not read it.
 std::string invalid_row_key(const json::value& proposal) {
-  const auto& invalid_rows = list_at(proposal, "misfits");
+  const auto& invalid_rows = list_at(proposal, "invalid_rows");
   return invalid_rows.empty() || waits_for_rows(proposal)
              ? text_at(proposal, "outcome_row")
              : text_at(invalid_rows.front(), "row");
@@ -66,7 +66,7 @@ std::string invalid_row_key(const json::value& proposal) {
 
 void print_invalid_rows(const json::value& proposal) {
   std::vector<std::vector<cell>> lines;
-  for (const auto& each : list_at(proposal, "misfits")) {
+  for (const auto& each : list_at(proposal, "invalid_rows")) {
     const auto detail = text_at(each, "detail");
     lines.push_back({text_at(each, "table"), text_at(each, "row"), text_at(each, "creator"),
                      text_at(each, "cause") + (detail.empty() ? "" : " (" + detail + ")")});
@@ -74,11 +74,11 @@ void print_invalid_rows(const json::value& proposal) {
   std::cout << "\nrows that do not fit the new version\n";
   if (!lines.empty())
     print_table(std::cout, {{"table"}, {"key"}, {"created by"}, {"cause"}}, lines);
-  if (std::ssize(lines) < number_at(proposal.at("progress"), "misfits"))
+  if (std::ssize(lines) < number_at(proposal.at("progress"), "invalid_rows"))
     std::cout << "not all are shown; each account gets those that it may read with\n"
-              << "  tally list mesh.misfits --where proposal="
+              << "  tally list mesh.invalid_rows --where proposal="
               << printable(text_at(proposal, "id")) << '\n';
-  const auto decided = text_at(proposal.at("progress"), "deletes_misfits");
+  const auto decided = text_at(proposal.at("progress"), "deletes_invalid_rows");
   if (!decided.empty())
     std::cout << "the voters have decided to delete those of " << printable(decided)
               << ". One stays if a row of another node refers to it,\nor of a frozen contract, "
@@ -87,7 +87,7 @@ void print_invalid_rows(const json::value& proposal) {
             << "if a node does not, the voters can delete its rows, with its rows that refer "
                "to them:\n"
             << "  tally contract approve " << printable(text_at(proposal, "id"))
-            << " --delete-misfits NODE\n";
+            << " --delete-invalid-rows NODE\n";
 }
 
 } // namespace

@@ -42,8 +42,8 @@ result<void> add_steps(client::connection& client, json::value& proposal) {
   if (text_at(proposal, "outcome_table").empty() && !waits_for_rows(proposal)) return {};
   constexpr std::size_t max_invalid_rows = 100;
   TALLYMESH_TRY(const auto invalid_rows,
-                list_table(client, "mesh.misfits", {{"proposal", id}}, max_invalid_rows));
-  proposal.as_object()["misfits"] = json::array(invalid_rows.begin(), invalid_rows.end());
+                list_table(client, "mesh.invalid_rows", {{"proposal", id}}, max_invalid_rows));
+  proposal.as_object()["invalid_rows"] = json::array(invalid_rows.begin(), invalid_rows.end());
   return {};
 }
 
@@ -62,7 +62,7 @@ std::string steps_text(const json::value& proposal) {
   const auto& progress = *member(proposal, "progress");
   if (waits_for_rows(proposal))
     return "waiting for rows that do not fit: "
-           + grouped(static_cast<std::uint64_t>(number_at(progress, "misfits")));
+           + grouped(static_cast<std::uint64_t>(number_at(progress, "invalid_rows")));
   const auto rows = static_cast<std::uint64_t>(number_at(progress, "rows"));
   const auto total = static_cast<std::uint64_t>(number_at(progress, "total_rows"));
   auto text =

@@ -9,7 +9,7 @@ namespace tallymesh::tally {
 /// Adds these members to a proposal that has its verdicts, each only if it is known:
 /// - `estimated_seconds`: the median of the nodes' estimates;
 /// - `progress`: its row of `mesh.progress`, with `total_rows` and `remaining_ms` of the phase;
-/// - `misfits`: its first rows of `mesh.misfits` that the account may read.
+/// - `invalid_rows`: its first rows of `mesh.invalid_rows` that the account may read.
 result<void> add_steps(client::connection& client, json::value& proposal);
 
 /// Whether nodes still run steps for it. They do so even after it was accepted or refused.

@@ -33,8 +33,9 @@ std::string_view meaning_of(std::string_view code) {
       {"bad_threshold", "the number must be higher than the number of nodes that may be "
                         "faulty, and not higher than the number of nodes that can approve"},
       {"not_open", "the proposal has already been decided, withdrawn or expired"},
-      {"not_waiting", "--delete-misfits is for a change that waits for rows that do not fit; "
-                      "see `tally contract status`"},
+      {"not_waiting",
+       "--delete-invalid-rows is for a change that waits for rows that do not fit; "
+       "see `tally contract status`"},
       {"not_proposer", "only the proposer can withdraw a proposal"},
   };
   for (const auto& [name, meaning] : known)
@@ -104,7 +105,7 @@ exit_code run_vote(const contract_options& options, const invocation& args, cons
                    const char* done) {
   json::object arguments{{"proposal", options.proposal}};
   if (!options.invalid_rows_party.empty())
-    arguments["delete_misfits"] = options.invalid_rows_party;
+    arguments["delete_invalid_rows"] = options.invalid_rows_party;
   const auto ended = act(options, args, action, std::move(arguments), done);
   if (ended != exit_code::ok || args.json()) return ended;
   const auto at = find_gateway(options.where);
@@ -150,7 +151,7 @@ void add_votes(command& group) {
     subcommand.argument("PROPOSAL", options->proposal,
                         "ID of the proposal; see `tally contract status`");
     if (std::string_view(vote.name) == "approve")
-      subcommand.option("--delete-misfits", options->invalid_rows_party,
+      subcommand.option("--delete-invalid-rows", options->invalid_rows_party,
                         "A node: vote to delete its rows for which the change waits");
     if (std::string_view(vote.name) != "withdraw")
       subcommand.option("--reason", options->reason, "Reason; stays on the chain");

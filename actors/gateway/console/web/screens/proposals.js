@@ -115,12 +115,12 @@ export function Proposals() {
 /** `cache` keeps the comparison of the sources, which never change. */
 async function loadProposal(id, cache) {
   const { row } = await get(rowPath('mesh.proposals', [id]));
-  const [rules, mesh, parties, verdicts, votes, [progress], misfits] = await Promise.all([
+  const [rules, mesh, parties, verdicts, votes, [progress], invalidRows] = await Promise.all([
     rowsOf('mesh.rules'),
     get('/v1/nodes'),
     loadParties(),
     ...['verdicts', 'approvals', 'progress'].map((table) => rowsOf(`mesh.${table}`, { proposal: id })),
-    rowsOf('mesh.misfits', { proposal: id }, maxLines),
+    rowsOf('mesh.invalid_rows', { proposal: id }, maxLines),
   ]);
   if (row.digest) cache.sources ??= await compareSources(row);
   // The fields `approvals` and `verdicts` of the row are those of proposed rules.
@@ -134,25 +134,25 @@ async function loadProposal(id, cache) {
     verdicts,
     votes,
     progress,
-    misfits,
+    invalidRows,
   };
 }
 
 const Cause = ({ code, detail }) => html`${hasText(`code.${code}`) && t(`code.${code}`)} <${Detail} text=${[code, detail].join(' ')} />`;
 
 /** The node names only the rows that this account may read. */
-const Waiting = ({ progress, misfits }) => html`
+const Waiting = ({ progress, invalidRows }) => html`
   <${Card} title=${t('phase.waiting')}>
     <div class="change steps"><p>${t('phase.waiting.about')}</p></div>
     ${
-      misfits.length > 0 &&
-      html`<${Table} rows=${misfits} columns=${[
+      invalidRows.length > 0 &&
+      html`<${Table} rows=${invalidRows} columns=${[
         [t('table'), (x) => html`<a href=${to(['table', x.table])}>${x.table}</a>`],
         [t('proposal.row'), (x) => html`<${Name}>${x.row}<//>`],
         [t('proposal.cause'), (x) => html`<${Cause} code=${x.cause} detail=${x.detail} />`, 'wrapped'],
       ]} />`
     }
-    ${misfits.length < progress.misfits && html`<footer class="muted">${t('misfits.more', { shown: misfits.length, total: Number(progress.misfits) })}</footer>`}
+    ${invalidRows.length < progress.invalid_rows && html`<footer class="muted">${t('invalid_rows.more', { shown: invalidRows.length, total: Number(progress.invalid_rows) })}</footer>`}
   <//>`;
 
 function Progress({ id, progress, verdicts }) {
@@ -183,7 +183,7 @@ function approvalsNeeded({ rule, mesh }) {
 
 function factsOf(x) {
   const seconds = median(x.verdicts, 'seconds');
-  const row = x.outcome_table && (x.misfits[0]?.row ?? x.outcome_row);
+  const row = x.outcome_table && (x.invalidRows[0]?.row ?? x.outcome_row);
   const own = ownVote(x.votes);
   const against = x.votes.filter((each) => !each.approve).map((each) => each.node);
   const outcome = [`proposal.outcome.${x.outcome}`, 'proposal.outcome.other'].find(hasText);

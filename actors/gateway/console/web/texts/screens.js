@@ -189,7 +189,7 @@ export default {
     'Correct or delete these records. The change then continues without a new vote. Meanwhile, writes must fit both versions, and the nodes can vote to cancel it.',
     '请修正或删除这些记录，之后变更会自动继续，无需重新表决。在此期间，写入的数据须同时符合新旧两个版本，各节点也可以投票取消。',
   ],
-  'misfits.more': [
+  'invalid_rows.more': [
     'Shown: {shown} of {total}. Each account sees only records that it may read.',
     '共 {total} 条，已显示 {shown} 条。每个账号只能看到自己有权读取的记录。',
   ],
