@@ -379,24 +379,27 @@ void node_api::read_events(const std::shared_ptr<event_subscription>& subscripti
   run(workload::page, account, done, [=, this] { read(account, done, read_batch); });
 }
 
-/// Each reading has the rights of its time: the subscriber can lose them while it waits.
-void node_api::poll_inbox(const requester& subscriber, const inbox_query& query,
-                          time_point deadline, callback<inbox_page> done) {
+/// Each reading has the rights of its time: while the subscriber waits, its token can be
+/// replaced, and its account can be changed or disabled.
+void node_api::poll_inbox(const requester& subscriber, const std::string& token,
+                          const inbox_query& query, time_point deadline,
+                          callback<inbox_page> done) {
   const auto account = subscriber.share_name();
-  const auto present = principal_named(node.rules()->mesh(), node.name, subscriber.full_name());
-  if (!present.barred.empty()) return done(make_error(errc::forbidden, present.barred));
+  const auto present = reauthenticate(token);
+  if (!present) return done(present.error());
   const auto head = node.ledger.head();
   if (!head) return done(head.error());
-  auto page = read_inbox(query_as(subscriber.with_rights(present)), query);
+  auto page = read_inbox(query_as(subscriber.with_rights(*present)), query);
   if (!page && needs_archive_worker(page.error()))
     return run(workload::archive, account, done,
-               [=, this] { poll_inbox(subscriber, query, deadline, done); });
+               [=, this] { poll_inbox(subscriber, token, query, deadline, done); });
   if (!page || page->is_news || deadline <= std::chrono::steady_clock::now())
     return done(std::move(page));
   const auto on_wakeup = [=, this](result<wakeup> woken) {
     if (!woken) return done(woken.error());
     const auto end = woken->cause == wakeup::reason::block ? deadline : time_point::min();
-    run(workload::page, account, done, [=, this] { poll_inbox(subscriber, query, end, done); });
+    run(workload::page, account, done,
+        [=, this] { poll_inbox(subscriber, token, query, end, done); });
   };
   const auto has_deliveries = [](const std::set<std::string>& tables) {
     return tables.contains(contracts::distribution::deliveries_table);

@@ -153,9 +153,11 @@ public:
   /// Any thread.
   void next_events(std::shared_ptr<event_subscription> subscription,
                    callback<event_batch> done);
-  /// Waits until the page is news, but at most until `deadline`.
-  void poll_inbox(const requester& subscriber, const inbox_query& query,
-                  std::chrono::steady_clock::time_point deadline, callback<inbox_page> done);
+  /// Waits until the page is news, but at most until `deadline`. It fails if `token` has ended
+  /// by then.
+  void poll_inbox(const requester& subscriber, const std::string& token,
+                  const inbox_query& query, std::chrono::steady_clock::time_point deadline,
+                  callback<inbox_page> done);
   /// For administrators only. Any thread.
   void manage_webhooks(webhook_request request) { ports_.webhooks(std::move(request)); }
   /// Any thread.

@@ -98,7 +98,7 @@ result<void> poll_deliveries(const call_ptr& handled,
   }
   TALLYMESH_TRY(query.limit, handled->number("limit", query.limit, 1, max_at_once));
   query.table = handled->find("table").value_or("");
-  handled->api.poll_inbox(handled->caller, query,
+  handled->api.poll_inbox(handled->caller, handled->token, query,
                           std::chrono::steady_clock::now() + std::chrono::milliseconds(wait_ms),
                           respond.after<inbox_page>(published_inbox));
   return {};

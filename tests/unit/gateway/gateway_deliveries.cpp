@@ -101,12 +101,19 @@ BOOST_AUTO_TEST_CASE(a_waiting_subscriber_gets_a_delivery_when_its_block_is_stor
 
 BOOST_AUTO_TEST_CASE(an_account_that_is_disabled_while_it_waits_gets_no_delivery) {
   inbox at;
-  const auto answer = at.get("/v1/deliveries?after=0&wait_ms=5000", reader_token);
-  auto mesh = at.node.rules->mesh();
-  mesh.put_account(0, "reader", {.is_active = false});
-  at.node.rules = at.node.rules->with_mesh(std::move(mesh));
+  const auto answer = at.get("/v1/deliveries?after=0&wait_ms=5000");
+  at.node.barred = "the account is disabled";
   at.distribute_city("4301");
-  BOOST_TEST(answer.get().status == 403u);
+  BOOST_TEST(answer.get().status == 401u);
+  BOOST_TEST(answer.get().body.find("4301") == std::string::npos);
+}
+
+BOOST_AUTO_TEST_CASE(a_token_that_is_replaced_while_it_waits_gets_no_delivery) {
+  inbox at;
+  const auto answer = at.get("/v1/deliveries?after=0&wait_ms=5000", reader_token);
+  at.node.replaced_token = reader_token;
+  at.distribute_city("4301");
+  BOOST_TEST(answer.get().status == 401u);
   BOOST_TEST(answer.get().body.find("4301") == std::string::npos);
 }
 

@@ -106,6 +106,7 @@ public:
                          .barred = std::move(why_barred),
                          .scopes = contracts::scope_set::all()};
       };
+      if (token == replaced_token) return std::nullopt;
       if (token == operator_token) return named("operator", true, barred);
       if (token == reader_token) return named("reader");
       if (token.starts_with("guest-")) return named(token);
@@ -241,8 +242,9 @@ public:
   std::atomic<bool> ready{true};
   bool replaying = false;
   bool follows_orders =
-      false;          ///< an erasure makes its row unreadable at once, as at a real node
-  std::string barred; ///< why the operator is; empty: it is not
+      false; ///< an erasure makes its row unreadable at once, as at a real node
+  std::string replaced_token; ///< no longer valid
+  std::string barred;         ///< why the operator is; empty: it is not
   std::optional<std::chrono::milliseconds> stale_for;
   node::node_status::phase state = node::node_status::phase::running;
   std::string clock; ///< what is wrong with the clock; empty: nothing
