@@ -3,20 +3,30 @@
 // stops reading from a peer whose frames are not released. Owned by one actor.
 #pragma once
 
+#include "contracts/model/mesh_facts.hpp"
 #include "messages/base/token_bucket.hpp"
 #include "messages/protocol/caf_types.hpp"
 
 #include <deque>
+#include <optional>
+#include <utility>
 
 namespace tallymesh::node {
 
 class frame_pacer {
 public:
-  /// `share_percent`: of one core.
-  explicit frame_pacer(std::int64_t share_percent)
-      : time_us_(burst_us, share_percent * 10'000) {}
+  static constexpr std::int64_t voter_percent = 25, observer_percent = 5; ///< of one core
 
-  void add(shared_frame frame) { waiting_.push_back(std::move(frame)); }
+  /// `sender`: the peer's present role; none if the tables do not have it yet. Its share
+  /// follows the role, which changes while the link is up, for example when an observer is
+  /// promoted. Only the mesh can change a role, so a peer cannot shed its debt in this way.
+  void add(shared_frame frame, std::optional<contracts::node_role> sender) {
+    const bool observes =
+        sender == contracts::node_role::observer || sender == contracts::node_role::invited;
+    if (std::exchange(observes_, observes) != observes)
+      time_us_ = share_of(observes ? observer_percent : voter_percent);
+    waiting_.push_back(std::move(frame));
+  }
   /// Null if there is none, or if it must wait.
   shared_frame take(std::int64_t now_us) {
     if (waiting_.empty() || time_us_.wait_us(now_us) > 0) return nullptr;
@@ -36,8 +46,13 @@ public:
   bool has_timer = false; ///< for the owner
 
 private:
-  static constexpr std::int64_t burst_us = 100'000;
-  token_bucket time_us_;
+  static token_bucket share_of(std::int64_t percent) {
+    constexpr std::int64_t burst_us = 100'000;
+    return {burst_us, percent * 10'000};
+  }
+
+  bool observes_ = false;
+  token_bucket time_us_ = share_of(voter_percent);
   std::deque<shared_frame> waiting_;
 };
 

@@ -122,16 +122,9 @@ void read_frames(Self* self, node_index peer) {
 
 template <class Self>
 void receive_frame(Self* self, node_index peer, const shared_frame& frame) {
-  constexpr std::int64_t voter_percent = 25, observer_percent = 5;
-  auto& state = self->state;
-  const auto share = [&] {
-    return state.context->role_of(peer) == contracts::node_role::observer ? observer_percent
-                                                                          : voter_percent;
-  };
-  auto pacer = state.pacers.find(peer);
-  if (pacer == state.pacers.end()) pacer = state.pacers.emplace(peer, share()).first;
-  pacer->second.add(frame);
-  if (!pacer->second.has_timer) read_frames(self, peer);
+  auto& pacer = self->state.pacers[peer];
+  pacer.add(frame, self->state.context->role_of(peer));
+  if (!pacer.has_timer) read_frames(self, peer);
 }
 
 /// Handles the messages that both actors get. `make_machine` creates the machine from what is
