@@ -195,19 +195,21 @@ answer_document exchange::answer(const verdict& verdict) const {
   answer_document out;
   auto printable = verdict;
   printable.reason = text::printable_in_xml(verdict.reason);
-  if (const auto event = unwritable_event(verdict)) {
+  // The operation was executed, so the code must say so: after `busy`, the sender would repeat
+  // the message for ever, or take the change for not made. A value must be exact, so we leave
+  // out those that XML cannot carry, and mark the answer as incomplete.
+  if (const auto placeholder = unwritable_placeholder(verdict)) {
     out.is_complete = false;
-    printable.code = answer_code::busy; // the only code that does not claim a result
-    printable.reason =
-        "the operation was executed, but " + *event + " has a character that XML cannot carry";
-    printable.events.clear();
-    printable.returned.clear();
+    printable.reason += ", but " + *placeholder + " has a character that XML cannot carry";
+    const auto is_unwritable = [](const auto& each) { return !text::is_xml_text(each.second); };
+    std::erase_if(printable.events, is_unwritable);
+    std::erase_if(printable.returned, is_unwritable);
   }
   out.text = mapping_->answer.fill([&](const auto& x) { return value_of(x, printable); });
   return out;
 }
 
-std::optional<std::string> exchange::unwritable_event(const verdict& result) const {
+std::optional<std::string> exchange::unwritable_placeholder(const verdict& result) const {
   auto placeholders = mapping_->answer.placeholders();
   if (transaction_ != nullptr && transaction_->answer)
     std::ranges::copy(transaction_->answer->placeholders(), std::back_inserter(placeholders));

@@ -31,7 +31,7 @@ verdict verdict_of(const receipt& executed);
 
 struct answer_document {
   std::string text;
-  bool is_complete = true; ///< false: XML cannot carry the result, and the text says so
+  bool is_complete = true; ///< false: it lacks a value that XML cannot carry
 };
 
 /// Keeps only what the answer needs.
@@ -54,8 +54,8 @@ public:
 
 private:
   class reader;
-  /// The placeholder of an event whose value XML cannot carry.
-  std::optional<std::string> unwritable_event(const verdict& result) const;
+  /// The first one for an event or a returned value that XML cannot carry.
+  std::optional<std::string> unwritable_placeholder(const verdict& result) const;
   std::optional<std::string> value_of(const configs::placeholder& placeholder,
                                       const verdict& verdict) const;
   std::optional<std::string> node_value_of(const configs::placeholder& placeholder,

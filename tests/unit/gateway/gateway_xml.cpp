@@ -182,7 +182,13 @@ BOOST_AUTO_TEST_CASE(an_answer_has_what_the_action_has_returned) {
     return given.answer(xml::verdict_of(executed));
   };
   BOOST_TEST(answer_with("Ann").text.find("<Name>Ann</Name>") != std::string::npos);
-  BOOST_TEST(!answer_with("a\x01").is_complete);
+  const auto incomplete = answer_with("a\x01");
+  BOOST_TEST(!incomplete.is_complete);
+  BOOST_TEST(incomplete.text.find("<Name>") == std::string::npos);
+  const auto code_in = [](const xml::answer_document& answer) {
+    return text::parse_xml(answer.text).value().child("Response")->child("RspCode")->text;
+  };
+  BOOST_TEST(code_in(incomplete) == code_in(answer_with("Ann"))); // the change was made
 }
 
 BOOST_AUTO_TEST_CASE(a_mistake_in_the_mapping_is_named_with_its_line) {
