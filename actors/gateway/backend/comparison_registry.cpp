@@ -1,5 +1,6 @@
 #include "actors/gateway/backend/comparison_registry.hpp"
 
+#include "actors/runtime/log.hpp"
 #include "configs/document.hpp"
 #include "contracts/access/principal.hpp"
 #include "messages/api/json.hpp"
@@ -31,9 +32,14 @@ static std::int64_t time_ago_ms(std::chrono::days age) {
 comparison_registry::comparison_registry(std::filesystem::path file) : file_(std::move(file)) {
   constexpr std::size_t max_file_bytes =
       2 * (max_of_node + max_with_hosted) * api::comparison::max_bytes;
-  if (const auto text = configs::read_bounded(file_, max_file_bytes))
-    if (auto stored = api::parse<std::vector<api::comparison>>(*text))
-      all_ = std::move(*stored);
+  const auto load = [&]() -> result<void> {
+    TALLYMESH_TRY(const auto text, configs::read_bounded(file_, max_file_bytes));
+    TALLYMESH_TRY(all_, api::parse<list>(text));
+    return {};
+  };
+  if (const auto loaded = load(); !loaded && loaded.error().code != errc::not_found)
+    spdlog::error("gateway: the results in {} are lost, so run the comparisons again: {}",
+                  file_.string(), loaded.error().context);
 }
 
 result<void> comparison_registry::record(api::comparison finished, bool is_hosted) {

@@ -31,7 +31,8 @@ public:
   /// recorded one is reported as too old.
   static constexpr std::chrono::days valid_for{35}, lifetime{40};
 
-  /// Without a file, they are only in memory. A file that cannot be read counts as empty.
+  /// Without a file, they are only in memory. A file that cannot be read is logged as an
+  /// error and counts as empty, because the node must be able to vote without it.
   explicit comparison_registry(std::filesystem::path file = {});
 
   /// Replaces the one with the same account and name. Errors: too_large, storage, overloaded.
