@@ -118,8 +118,12 @@ exit_code run_restore(const invocation& args, const backup_options& options) {
   auto done = backup::restore(options.locations(), key);
   if (!done) return report(done.error());
   auto& notes = done->notes;
-  notes.push_back("Make sure that the old node is off, and that the user of tallyd owns "
-                  + options.mesh + " and " + done->data.string() + ". Then start the node.");
+  notes.push_back("If this was a trial, do not start this copy. Delete it, because it is not "
+                  "encrypted. It is in "
+                  + options.mesh + " and " + done->data.string() + ".");
+  notes.push_back(
+      "If it replaces the node, make sure that the old one is off, and that the user "
+      "of tallyd owns these directories. Then start it.");
   return print_backup(args, "Restored", done->origin, key.has_value(), notes);
 }
 
