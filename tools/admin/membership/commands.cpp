@@ -30,22 +30,39 @@ std::string tier_or(const change_options& options, const std::string& otherwise)
   return options.tier.empty() ? otherwise : options.tier;
 }
 
-/// Waits up to 3 s for each address of the host.
-bool accepts_connections(const configs::endpoint& at) {
+/// Whether `test` succeeds for one of the host's addresses. It gets a new socket for each.
+bool any_address(const configs::endpoint& at,
+                 bool (*test)(int socket, const addrinfo& address)) {
   addrinfo hints{}, *found = nullptr;
   hints.ai_socktype = SOCK_STREAM;
   if (::getaddrinfo(at.host.c_str(), std::to_string(at.port).c_str(), &hints, &found) != 0)
     return false;
-  bool connected = false;
-  for (const auto* each = found; each != nullptr && !connected; each = each->ai_next) {
+  bool has_passed = false;
+  for (const auto* each = found; each != nullptr && !has_passed; each = each->ai_next) {
     const file_descriptor probe(::socket(each->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
-    if (!probe) continue;
-    const timeval limit{3, 0};
-    ::setsockopt(probe.get(), SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
-    connected = ::connect(probe.get(), each->ai_addr, each->ai_addrlen) == 0;
+    has_passed = probe && test(probe.get(), *each);
   }
   ::freeaddrinfo(found);
-  return connected;
+  return has_passed;
+}
+
+/// Waits up to 3 s for each address of the host.
+bool accepts_connections(const configs::endpoint& at) {
+  return any_address(at, [](int probe, const addrinfo& address) {
+    const timeval limit{3, 0};
+    ::setsockopt(probe, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
+    return ::connect(probe, address.ai_addr, address.ai_addrlen) == 0;
+  });
+}
+
+/// Whether the address belongs to this host, and nothing answers there.
+bool is_unused_local_address(const configs::endpoint& at) {
+  const auto can_bind = [](int probe, const addrinfo& address) {
+    const int yes = 1; // as the node does, so that a closed connection is no obstacle
+    ::setsockopt(probe, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof yes);
+    return ::bind(probe, address.ai_addr, address.ai_addrlen) == 0;
+  };
+  return any_address(at, can_bind) && !accepts_connections(at);
 }
 
 /// Peers know a node by its link key, but clients by the names in its certificate. So after a
@@ -275,10 +292,13 @@ public:
                                 + ", but this host cannot connect to that address. " + advice
                                 + ", then repeat this command");
     };
-    // We change link.listen only if it has the old address. Behind NAT, a node listens at
-    // another address than the one that its peers use, and only its operator knows the new one.
+    // Behind NAT or a proxy, a node listens at another address than the one that its peers use,
+    // and only its operator knows the new one. So we change link.listen only if it has the old
+    // address, or if the new one is on this host and nothing serves it. The second test is for
+    // a move that was decided earlier, because `from` is then the new address already.
     const auto config = configs::load_node(directory_ / "node.toml");
-    if (!is_here() || !config || config->link.listen.to_text() != from)
+    if (!is_here() || !config
+        || (config->link.listen.to_text() != from && !is_unused_local_address(*address)))
       return try_address("Check its link.listen and restart it there");
     TALLYMESH_CHECK(listen_at(directory_, *address));
     if (options_.no_start || !node_process::find(directory_))
