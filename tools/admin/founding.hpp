@@ -19,6 +19,9 @@ struct mesh_plan {
 /// Without nodes yet. Errors: bad_config, conflict, those of reading and parsing a contract.
 result<mesh_plan> plan_mesh(const std::string& name,
                             const std::vector<std::string>& contract_files);
+/// Refuses the words that have a meaning in lists of rights, such as "anyone" or the name of
+/// another tier: a right for that node would go to others. Errors: conflict.
+result<void> check_node_name(const std::string& name, std::string_view tier);
 /// Adds an entry that has a host, after all nodes. Errors: bad_config.
 result<void> add_hosted_party(mesh_plan& plan, const membership::party_entry& entry);
 /// Never changes a file. Errors: conflict, storage.

@@ -47,16 +47,6 @@ result<void> add_first_contract(mesh_plan& plan, const std::string& source,
   return {};
 }
 
-/// In lists of rights, a node with the name of a tier would get the rights of that tier.
-result<void> check_name(const membership::invitation& founder) {
-  const auto& name = founder.node;
-  const bool is_other_tier = configs::tier_from_text(name) && name != founder.tier;
-  if (!is_other_tier && name != "anyone" && name != "admins" && name != "author") return {};
-  return make_error(errc::conflict,
-                    "a node of the tier " + founder.tier + " cannot be named " + name
-                        + ", because rights use that word; choose another name");
-}
-
 /// What the founders agree on.
 struct founding {
   mesh_plan plan;
@@ -79,7 +69,7 @@ struct founding {
       return make_error(
           errc::conflict,
           origin + " is for a running mesh; ask for one that is prepared with --founder");
-    TALLYMESH_CHECK(check_name(founder));
+    TALLYMESH_CHECK(check_node_name(founder.node, founder.tier));
     const auto address = *configs::endpoint::from_text(founder.address);
     for (const auto& other : plan.nodes)
       if (other.name == founder.node || other.address == address)
@@ -364,6 +354,14 @@ result<mesh_plan> plan_mesh(const std::string& name,
   return plan;
 }
 
+result<void> check_node_name(const std::string& name, std::string_view tier) {
+  if (contracts::is_party_name(name) || name == tier) return {};
+  return make_error(errc::conflict,
+                    fmt::format("a node of the tier {} cannot be named {}, because rights use "
+                                "that word; choose another name",
+                                tier, name));
+}
+
 result<void> add_hosted_party(mesh_plan& plan, const membership::party_entry& entry) {
   const auto is_node = [&](const std::string& name) {
     return std::ranges::count(plan.nodes, name, &configs::genesis_node::name) > 0;
@@ -481,7 +479,8 @@ result<std::string> configure_gateway(const fs::path& directory,
 exit_code prepare_founder(const fs::path& mesh, const membership::invitation& request,
                           std::uint16_t gateway_port, const invocation& args) {
   if (const auto valid = request.check(); !valid) return report(valid.error());
-  if (const auto valid = check_name(request); !valid) return report(valid.error());
+  if (const auto valid = check_node_name(request.node, request.tier); !valid)
+    return report(valid.error());
   if (const auto port = gateway_port_for(request, gateway_port); !port)
     return report(port.error());
   // Otherwise its keys and settings would be replaced. `prepare` refuses a genesis itself.

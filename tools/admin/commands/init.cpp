@@ -65,6 +65,8 @@ planned_nodes(std::string_view text, const std::vector<membership::party_entry>&
     node.tier = *tier;
     out.push_back(std::move(node));
   }
+  for (const auto& node : out)
+    TALLYMESH_CHECK(check_node_name(node.name, to_string(node.tier)));
   if (out.size() == 1 || (out.size() >= 4 && out.size() <= limits::max_nodes)) return out;
   return make_error(errc::bad_config, origin + " has " + std::to_string(out.size())
                                           + " nodes, expected 1 (for development) or 4 to "
