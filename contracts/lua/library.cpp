@@ -579,12 +579,13 @@ static int math_tointeger(lua_State* lua) {
   }
   if (const auto* exact = decimal_at(lua, 1)) {
     std::int64_t units = exact->units;
-    for (int i = 0; i < exact->scale; ++i) {
-      if (units % 10 != 0) return 0;
+    int scale = exact->scale;
+    for (; scale > 0 && units % 10 == 0; --scale)
       units /= 10;
+    if (scale == 0) {
+      lua_pushinteger(lua, units);
+      return 1;
     }
-    lua_pushinteger(lua, units);
-    return 1;
   }
   lua_pushnil(lua);
   return 1;

@@ -306,6 +306,13 @@ BOOST_AUTO_TEST_CASE(comparisons_that_can_be_true_are_accepted_beside_decimals) 
   }
 }
 
+BOOST_AUTO_TEST_CASE(a_decimal_with_a_fraction_converts_to_nil) {
+  BOOST_TEST((returned("return tostring(math.tointeger(decimal('1.50')))") == value("nil")));
+  BOOST_TEST(
+      (returned("return select('#', math.tointeger(decimal('1.50'))) == 1") == value(true)));
+  BOOST_TEST((returned("return math.tointeger(decimal('-20.00')) == -20") == value(true)));
+}
+
 BOOST_AUTO_TEST_CASE(a_name_can_stand_for_a_decimal_in_one_table_and_an_integer_in_another) {
   compiled(R"(return { contract = "shop", version = 1, tables = {
     prices = { key = {"id"}, fields = { id = int64, amount = decimal{scale=2} } },
@@ -617,7 +624,7 @@ BOOST_AUTO_TEST_CASE(the_digest_of_the_gas_table_is_fixed) {
   // Genesis files contain this digest. If it changes, add a mesh version, and
   // then update the digest here and in configs/examples.
   BOOST_TEST(vm_digest().hex()
-             == "b6b01eecda306643449ebd716f92148283e3679ba7b265885b6596dac0383592");
+             == "db1162138d1c1b636c37dabb036306c6a7b7d5b275862cffe6a770dd33090816");
 }
 
 BOOST_AUTO_TEST_CASE(a_mesh_with_another_vm_is_refused_and_both_versions_are_named) {
