@@ -544,8 +544,9 @@ private:
     });
   }
 
-  /// The most voters that one voter can reach, counting itself. It does not check that these
-  /// also reach each other.
+  /// The most voters that one voter can reach, counting itself. These need not reach each
+  /// other, because proposals and batches go through third nodes. A voter only has to hear a
+  /// quorum (S13.5), and `find_cut_off` names those that do not.
   std::size_t largest_side(const std::set<std::string>& missing) const {
     std::size_t largest = 0;
     for (const auto& each : nodes_)

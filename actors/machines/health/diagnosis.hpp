@@ -4,7 +4,7 @@
 // A stalled mesh looks the same from every node: each waits for the others. The cause shows
 // only when the reports are put side by side, for example that one node is down and a second
 // one has a stuck actor, which leaves no quorum. The diagnosis first collects findings about
-// each node and link. Then it counts the voters that take part and can reach each other.
+// each node and link. Then it counts the voters that take part and can reach a quorum.
 //
 // Reports can be missing, and a faulty peer can tell lies about others. So a node that does not
 // answer us counts as lost only if its process or the other nodes confirm that. And if a height

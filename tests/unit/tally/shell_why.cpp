@@ -240,6 +240,15 @@ BOOST_AUTO_TEST_CASE(a_partition_of_the_mesh_is_detected_from_its_links) {
   BOOST_TEST(found.findings.size() == 4u); // each cut link is reported once, not from both ends
 }
 
+BOOST_AUTO_TEST_CASE(voters_that_each_hear_a_quorum_need_not_all_reach_each_other) {
+  auto mesh = good_mesh(); // as in tests/faults/two_links_are_cut.fault
+  mesh[0].links.peers = {link("coop", false), link("platform", true), link("service", true)};
+  mesh[2].links.peers = {link("hq", true), link("coop", true), link("service", false)};
+  const auto found = diagnose(mesh, false, {});
+  BOOST_TEST(found.code == "idle");
+  BOOST_TEST(found.findings.size() == 2u);
+}
+
 BOOST_AUTO_TEST_CASE(a_link_that_is_down_at_one_end_is_reported_once) {
   for (const std::size_t culprit : {0u, 2u}) {
     auto mesh = good_mesh();
