@@ -128,10 +128,9 @@ caf::behavior hub::make_behavior() {
           if (!addresses.empty()) peer.resolved = addresses;
           if (!first) return;
           if (!addresses.empty()) return dial(peer);
-          log_.note(
-              now_, "no such host", peer.name(),
-              fmt::format("{} cannot be reached: no address found for host {}; trying again",
-                          peer.name(), peer.identity.host));
+          note_failed_dial(peer, "no such host",
+                           fmt::format("{} cannot be reached: no address found for host {}",
+                                       peer.name(), peer.identity.host));
           dial_later(peer);
         });
       },
@@ -277,9 +276,9 @@ void hub::dial(peer_session& peer) {
   if (fd < 0
       || (::connect(fd, reinterpret_cast<sockaddr*>(&to), size) != 0 && errno != EINPROGRESS)) {
     if (!peer.identity.is_retired && peer.untried.empty() && is_dialed_by_us(peer))
-      log_.note(now_, "dial", peer.name(),
-                fmt::format("{} cannot be reached at {}: {}; trying again", peer.name(),
-                            peer.totals.address, std::strerror(errno)));
+      note_failed_dial(peer, "dial",
+                       fmt::format("{} cannot be reached at {}: {}", peer.name(),
+                                   peer.totals.address, std::strerror(errno)));
     if (fd >= 0) ::close(fd);
     return dial_later(peer);
   }
@@ -665,7 +664,8 @@ void hub::flush_output(connection& connection) {
 
 // --- ending
 
-void hub::refuse(connection& connection, const std::string& kind, const std::string& why) {
+void hub::refuse(connection& connection, const std::string& kind, const std::string& why,
+                 link_failure::kind failure) {
   if (connection.with && connection.at == connection::stage::handshake && !connection.is_probe)
     ++connection.with->totals.handshake_failures;
   if (!may_fail_silently(connection))
@@ -675,13 +675,17 @@ void hub::refuse(connection& connection, const std::string& kind, const std::str
                     connection.with ? connection.with->name() + " (" + connection.address + ")"
                                     : connection.address,
                     why));
+  if (connection.dialed && !may_fail_silently(connection))
+    report_failure(*connection.dialed, {failure, why});
   finish(connection, ending::let_finish, why);
 }
 
 void hub::fail(connection& connection, const error& why) {
   if (why.code == errc::unavailable && connection.at == connection::stage::up)
     return finish(connection, ending::at_once, why.context);
-  refuse(connection, std::string(to_string(why.code)), why.context);
+  refuse(connection, std::string(to_string(why.code)), why.context,
+         why.reason == tls_alert ? link_failure::kind::key_refused
+                                 : link_failure::kind::not_connected);
 }
 
 void hub::closed_by_other_side(connection& connection) {
@@ -691,13 +695,12 @@ void hub::closed_by_other_side(connection& connection) {
     return finish(connection, ending::at_once, "closed");
   const auto& name = connection.dialed->name();
   if (connection.has_received) ++connection.dialed->totals.handshake_failures;
-  log_.note(
-      now_, connection.has_received ? "closed" : "dial", name,
+  note_failed_dial(
+      *connection.dialed, connection.has_received ? "closed" : "dial",
       connection.has_received
-          ? fmt::format("{} at {} closed the connection during the handshake; trying again",
-                        name, connection.address)
-          : fmt::format("{} cannot be reached at {}: refused; trying again", name,
-                        connection.address));
+          ? fmt::format("{} at {} closed the connection during the handshake", name,
+                        connection.address)
+          : fmt::format("{} cannot be reached at {}: refused", name, connection.address));
   finish(connection, ending::at_once, "closed");
 }
 
@@ -743,7 +746,18 @@ void hub::take_down(connection& connection, const std::string& why) {
   log_link(with, is_expected ? spdlog::level::info : spdlog::level::warn,
            fmt::format("link to {} down after {:.1f} s: {}", with.name(),
                        static_cast<double>(lived.count()) / 1000, why));
+  if (connection.dialed) report_failure(*connection.dialed, {link_failure::kind::lost, why});
   with.report_down(connection);
+}
+
+void hub::note_failed_dial(const peer_session& peer, const std::string& kind,
+                           const std::string& why) {
+  log_.note(now_, kind, peer.name(), why + "; trying again");
+  report_failure(peer, {link_failure::kind::not_connected, why});
+}
+
+void hub::report_failure(const peer_session& peer, const link_failure& failure) const {
+  if (settings_.on_failure) settings_.on_failure(peer.identity.index, failure);
 }
 
 void hub::log_link(const session& with, int level, const std::string& line) {

@@ -145,11 +145,15 @@ private:
   void flush_output(connection& connection);
 
   // Ending
-  void refuse(connection& connection, const std::string& kind, const std::string& why);
+  void refuse(connection& connection, const std::string& kind, const std::string& why,
+              link_failure::kind failure = link_failure::kind::not_connected);
   void fail(connection& connection, const error& why);
   void finish(connection& connection, ending manner, const std::string& why);
   void closed_by_other_side(connection& connection);
   void take_down(connection& connection, const std::string& why);
+  void note_failed_dial(const peer_session& peer, const std::string& kind,
+                        const std::string& why);
+  void report_failure(const peer_session& peer, const link_failure& failure) const;
   void log_link(const session& with, int level, const std::string& line);
 
   void tick();

@@ -11,6 +11,7 @@
 #include <caf/actor.hpp>
 #include <caf/actor_system.hpp>
 #include <chrono>
+#include <functional>
 
 namespace tallymesh::peer_link {
 
@@ -65,6 +66,17 @@ struct link_limits {
   std::chrono::milliseconds operator_kept_out{10'000};
 };
 
+/// Why there is no link to a peer.
+struct link_failure {
+  enum class kind : std::uint8_t {
+    not_connected, ///< an attempt to dial has failed
+    key_refused,   ///< the peer has ended the TLS handshake, so it is running
+    lost,          ///< the link was up
+  };
+  kind type = kind::not_connected;
+  std::string text; ///< for people
+};
+
 struct link_settings {
   node_index own_index = 0;
   signing_key link_key;
@@ -85,6 +97,9 @@ struct link_settings {
   std::shared_ptr<link_registry> registry = {};
   /// For an operator's shell: the link key of a member, which delegates to `link_key`.
   std::optional<signing_key> member_key = {};
+  /// For an operator's shell, which shows failures instead of a log. It is called on the thread
+  /// of the links, and must not block.
+  std::function<void(node_index, const link_failure&)> on_failure = {};
 
   digest last_plan() const { return plans.empty() ? digest() : plans.back(); }
 };

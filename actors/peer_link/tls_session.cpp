@@ -241,8 +241,8 @@ error tls_session::explain_failure(int status) const {
   const auto reason = ERR_GET_REASON(ERR_peek_last_error());
   if (refused_) return make_error(errc::forbidden, "unknown key");
   if (reason > SSL_AD_REASON_OFFSET)
-    return make_error(errc::unavailable,
-                      "the other side refused us: TLS: " + last_openssl_error());
+    return {errc::unavailable, "the other side refused us: TLS: " + last_openssl_error(),
+            tls_alert};
   switch (reason) {
   case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
   case SSL_R_CERTIFICATE_VERIFY_FAILED:

@@ -16,6 +16,9 @@ namespace tallymesh::peer_link {
 
 enum class tls_role { accepting, dialing };
 
+/// The `error::reason` if the other side has ended the session with an alert.
+inline constexpr char tls_alert[] = "tls_alert";
+
 /// The holder of a member's link key says that another key is its operator's.
 struct delegation {
   public_key member;

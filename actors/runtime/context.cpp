@@ -1,5 +1,6 @@
 #include "actors/runtime/context.hpp"
 
+#include "actors/machines/health/fatal_line.hpp"
 #include "actors/runtime/bootstrap.hpp"
 #include "actors/runtime/tables/ledger_tables.hpp"
 #include "contracts/builtin/mesh/accounts.hpp"
@@ -119,7 +120,7 @@ std::int64_t processor_us() {
 }
 
 void end_process(const error& why, std::string_view where) {
-  spdlog::critical("{}: {}: {}; the node stops", where, to_string(why.code), why.context);
+  spdlog::critical("{}", health::fatal_line(where, why));
   spdlog::default_logger()->flush();
   ::_exit(74); // EX_IOERR. No destructors: they would wait for threads that still work
 }

@@ -2,6 +2,7 @@
 // and waits for signals: TERM and INT stop the node, HUP reloads log level, operators
 // and certificates.
 #include "actors/gateway/routes.hpp"
+#include "actors/machines/health/fatal_line.hpp"
 #include "actors/node/supervisor.hpp"
 #include "actors/runtime/inspection/log_tap.hpp"
 #include "actors/runtime/wiring.hpp"
@@ -251,7 +252,7 @@ int run(configs::node_config config, const arguments& options) {
   const auto name = config.node;
   auto context = node::open_context(std::move(config));
   if (!context) {
-    spdlog::critical("{}", context.error().context);
+    spdlog::critical("{}", health::fatal_line("start", context.error()));
     return context.error().code == errc::bad_config ? exit_config : exit_software;
   }
   spdlog::info("starting node {} of mesh {}: version {}, chain {}, height {}", name,

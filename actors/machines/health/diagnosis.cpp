@@ -1,5 +1,7 @@
 #include "actors/machines/health/diagnosis.hpp"
 
+#include "actors/machines/health/fatal_line.hpp"
+
 #include <algorithm>
 #include <map>
 #include <set>
@@ -19,20 +21,6 @@ constexpr std::int64_t max_silence_ms = 5000;       ///< idle nodes report every
 constexpr std::int64_t max_queued_ms = 15'000;      ///< far more than the wait for a batch
 constexpr std::int64_t restart_note_ms = 3'600'000; ///< how long a restart is reported
 constexpr std::int64_t heavy_gas_per_second = 20'000'000, heavy_bytes_per_second = 1'000'000;
-
-/// Whether an error message is about a full or broken disk.
-bool speaks_of_the_disk(std::string_view text) {
-  for (const auto* each : {"No space left", "File too large", "Disk quota",
-                           "Input/output error", "MDB_MAP_FULL", "storage"})
-    if (text.find(each) != std::string_view::npos) return true;
-  return false;
-}
-
-/// True if the node has ended the TLS handshake when it saw the operator's key. So it is
-/// running.
-bool refuses_key(const node_facts& facts) {
-  return facts.trouble.find("refused us: TLS") != std::string::npos;
-}
 
 std::string listed(const std::vector<std::pair<std::string, std::string>>& nodes) {
   std::string names;
@@ -274,7 +262,7 @@ private:
   }
 
   void check_absent_node(const node_facts& facts) {
-    if (refuses_key(facts)) {
+    if (facts.refuses_key) {
       unasked_.push_back({facts.name, "refuses this operator key"});
       return add(weight::harms, facts.name, "key_refused");
     }
@@ -283,7 +271,7 @@ private:
       lost_.push_back({facts.name, "stopped by a signal"});
       return add(weight::stops, facts.name, "process_stopped");
     case process_state::absent:
-      if (speaks_of_the_disk(facts.last_log_line)) {
+      if (has_error_code(facts.last_log_line, errc::storage)) {
         lost_.push_back({facts.name, "its disk failed"});
         return add(weight::stops, facts.name, "disk_failed", {{"reason", facts.last_log_line}});
       }

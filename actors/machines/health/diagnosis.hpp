@@ -29,7 +29,8 @@ struct node_facts {
   std::optional<std::int64_t> number; ///< default: its place in the list
   bool is_voter = true;
   bool reachable = false;
-  std::string trouble; ///< the error of the link, if the node is not reachable
+  std::string trouble;      ///< the error of the link, if the node is not reachable
+  bool refuses_key = false; ///< of the operator; so it is running
   process_state process = process_state::unknown;
   std::string last_log_line;  ///< last error in its log, if the process has ended
   std::int64_t silent_ms = 0; ///< how long it was connected without taking part in consensus

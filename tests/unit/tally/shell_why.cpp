@@ -2,6 +2,7 @@
 // lines and fitting of tables.
 #include "actors/machines/health/diagnosis.hpp"
 #include "actors/machines/health/disk_trend.hpp"
+#include "actors/machines/health/fatal_line.hpp"
 #include "tools/admin/shell/screen.hpp"
 #include "tools/admin/shell/session.hpp"
 
@@ -50,7 +51,7 @@ void absent(node_facts& x, process_state process, std::string last = "") {
 
 void refuse_key(node_facts& x) {
   absent(x, process_state::absent); // a service has no pid file
-  x.trouble = "the other side refused us: TLS: sslv3 alert bad certificate";
+  x.refuses_key = true;
 }
 
 bool reports(const diagnosis& x, const std::string& node, const std::string& text) {
@@ -116,8 +117,12 @@ BOOST_AUTO_TEST_CASE(two_stopped_nodes_of_four_are_named_with_the_needed_quorum)
 
 BOOST_AUTO_TEST_CASE(a_full_disk_is_reported_as_the_reason_of_a_stopped_node) {
   auto mesh = good_mesh();
-  absent(mesh[2], process_state::absent, "ledger: storage: write: No space left on device");
+  absent(mesh[2], process_state::absent,
+         fatal_line("ledger", make_error(errc::storage, "cannot write")));
   BOOST_TEST(reports(diagnose(mesh, true, {}), "platform", "disk is full or failed"));
+  absent(mesh[2], process_state::absent,
+         fatal_line("start", make_error(errc::bad_config, "/srv/storage: is not a file")));
+  BOOST_TEST(diagnose(mesh, true, {}).findings.at(0).code == "crashed");
   absent(mesh[2], process_state::absent);
   BOOST_TEST(reports(diagnose(mesh, true, {}), "platform", "is not running"));
 }

@@ -9,8 +9,6 @@
 #include <condition_variable>
 #include <mutex>
 #include <set>
-#include <spdlog/sinks/base_sink.h>
-#include <spdlog/sinks/dist_sink.h>
 
 namespace tallymesh::tally {
 
@@ -34,8 +32,10 @@ struct mesh_client::shared_state {
   struct node {
     std::string name;
     caf::actor handle; ///< of the node's introspector, while connected
-    std::string trouble;
+    std::optional<peer_link::link_failure> failure; ///< the last one since it was connected
     bool was_up = false;
+
+    std::string trouble() const { return failure ? failure->text : "still connecting"; }
   };
   /// Undecoded answers, decoded when they are read. Limited for each stream and in total: if a
   /// node sends faster than we read, some are dropped.
@@ -47,6 +47,7 @@ struct mesh_client::shared_state {
   struct waiting {
     shared_frame frame; ///< none: the failure is ours, not the node's
     answer content;
+    bool is_link_lost = false;
   };
   mutable std::mutex lock;
   mutable std::condition_variable changed;
@@ -61,7 +62,7 @@ struct mesh_client::shared_state {
     const std::lock_guard guard(lock);
     auto& x = nodes[index];
     x.handle = handle;
-    x.trouble.clear();
+    x.failure.reset();
     if (std::exchange(x.was_up, true)) notices.push_back(x.name + " is back");
     changed.notify_all();
   }
@@ -69,13 +70,13 @@ struct mesh_client::shared_state {
     const std::lock_guard guard(lock);
     auto& x = nodes[index];
     x.handle = nullptr;
-    fail_all(index, no_link + "it was lost");
+    fail_all(index, no_link + "it was lost", true);
   }
   /// Fails all open questions to this node.
-  void fail_all(node_index index, const std::string& why) {
+  void fail_all(node_index index, const std::string& why, bool is_link_lost) {
     for (auto at = open.begin(); at != open.end();)
       if (at->second.node == index) {
-        answers[at->first].push_back({nullptr, {at->first, true, why, {}}});
+        answers[at->first].push_back({nullptr, {at->first, true, why, {}}, is_link_lost});
         at = open.erase(at);
       } else {
         ++at;
@@ -86,7 +87,7 @@ struct mesh_client::shared_state {
     const auto head = introspection::head_of_answer(*raw);
     const std::lock_guard guard(lock);
     if (!head) // the number of the question is unknown
-      return fail_all(sender, "invalid answer: " + head.error().context);
+      return fail_all(sender, "invalid answer: " + head.error().context, false);
     const auto at = open.find(head->number);
     if (at == open.end() || at->second.node != sender) return;
     const bool last = head->last || !at->second.many;
@@ -112,58 +113,15 @@ struct mesh_client::shared_state {
       if (each.frame) waiting_bytes -= each.frame->size();
     answers.erase(at);
   }
-  /// Log lines of the links explain why a node is not connected.
-  void note(const std::string& line) {
+  void failed(node_index index, const peer_link::link_failure& failure) {
     const std::lock_guard guard(lock);
-    for (auto& [index, link] : nodes) {
-      const auto lost = "link to " + link.name + " down";
-      if (line.starts_with(lost)) {
-        const auto colon = line.find(": ");
-        link.trouble = colon == line.npos ? line : line.substr(colon + 2);
-        notices.push_back(link.name + " is lost: " + link.trouble + "; trying again");
-      } else if (line.starts_with("link to " + link.name + " (")
-                 || line.starts_with(link.name + " ")) {
-        const auto refused = line.find("refused: ");
-        link.trouble = refused == line.npos ? line : line.substr(refused + 9);
-        if (const auto end = link.trouble.find("; trying again"); end != line.npos)
-          link.trouble.resize(end);
-      } else {
-        continue;
-      }
-      changed.notify_all();
-    }
+    auto& link = nodes[index];
+    link.failure = failure;
+    if (failure.type == peer_link::link_failure::kind::lost)
+      notices.push_back(link.name + " is lost: " + failure.text + "; trying again");
+    changed.notify_all();
   }
 };
-
-namespace {
-
-class note_sink : public spdlog::sinks::base_sink<std::mutex> {
-public:
-  explicit note_sink(std::function<void(const std::string&)> tell) : tell_(std::move(tell)) {}
-
-protected:
-  void sink_it_(const spdlog::details::log_msg& message) override {
-    tell_(std::string(message.payload.data(), message.payload.size()));
-  }
-  void flush_() override {}
-
-private:
-  std::function<void(const std::string&)> tell_;
-};
-
-/// Those of the default logger. That is replaced only once, because other threads use it
-/// without a lock.
-spdlog::sinks::dist_sink_mt& log_sinks() {
-  static const auto former = spdlog::default_logger(); // a thread may still be in it
-  static const auto sinks = [] {
-    auto shared = std::make_shared<spdlog::sinks::dist_sink_mt>();
-    spdlog::set_default_logger(std::make_shared<spdlog::logger>("shell", shared));
-    return shared;
-  }();
-  return *sinks;
-}
-
-} // namespace
 
 struct mesh_client::running_system {
   caf::actor_system_config config;
@@ -187,13 +145,12 @@ mesh_client::mesh_client(const configs::genesis& mesh, const signing_key& key,
   for (const auto index : nodes) {
     const auto& each = mesh.nodes[index];
     state_->nodes[index].name = each.name;
-    state_->nodes[index].trouble = "still connecting";
     settings.peers.push_back(
         {index, each.name, each.address.host, each.address.port, each.link_key});
   }
-  // Collects the log lines of the links instead of printing them.
-  log_sinks().set_sinks({std::make_shared<note_sink>(
-      [state = state_](const std::string& line) { state->note(line); })});
+  settings.on_failure = std::bind_front(&shared_state::failed, state_);
+  spdlog::default_logger()->set_level(
+      spdlog::level::off); // the links would write to the screen
   running_ = std::make_unique<running_system>();
   running_->sink = running_->system.spawn(
       [](caf::event_based_actor* self, std::shared_ptr<shared_state> state) -> caf::behavior {
@@ -219,7 +176,6 @@ mesh_client::~mesh_client() {
       each.handle = nullptr;
   }
   running_.reset();
-  log_sinks().set_sinks({});
 }
 
 bool mesh_client::is_up(node_index node) const {
@@ -233,14 +189,20 @@ void mesh_client::wait_for(const std::vector<node_index>& nodes, milliseconds li
   state_->changed.wait_for(guard, limit, [&] {
     return std::all_of(nodes.begin(), nodes.end(), [&](node_index each) {
       const auto& x = state_->nodes[each];
-      return x.handle != nullptr || (!x.trouble.empty() && x.trouble != "still connecting");
+      return x.handle != nullptr || x.failure.has_value();
     });
   });
 }
 
 std::string mesh_client::trouble(node_index node) const {
   const std::lock_guard guard(state_->lock);
-  return state_->nodes[node].trouble;
+  return state_->nodes[node].trouble();
+}
+
+bool mesh_client::refuses_key(node_index node) const {
+  const std::lock_guard guard(state_->lock);
+  const auto& failure = state_->nodes[node].failure;
+  return failure && failure->type == peer_link::link_failure::kind::key_refused;
 }
 
 std::vector<std::string> mesh_client::take_notices() {
@@ -263,7 +225,8 @@ std::uint32_t mesh_client::send(node_index node, introspection::topic about,
     auto& link = state_->nodes[node];
     handle = link.handle;
     if (!handle) {
-      state_->answers[number].push_back({nullptr, {number, true, no_link + link.trouble, {}}});
+      state_->answers[number].push_back(
+          {nullptr, {number, true, no_link + link.trouble(), {}}, true});
       return number;
     }
     state_->open[number] = {node, many};
@@ -274,8 +237,7 @@ std::uint32_t mesh_client::send(node_index node, introspection::topic about,
   return number;
 }
 
-std::optional<introspection::answer> mesh_client::next(std::uint32_t number,
-                                                       milliseconds limit) {
+std::optional<received_answer> mesh_client::next(std::uint32_t number, milliseconds limit) {
   std::unique_lock guard(state_->lock);
   auto& waiting = state_->answers[number];
   if (!state_->changed.wait_for(guard, limit, [&] { return !waiting.empty(); }))
@@ -286,15 +248,12 @@ std::optional<introspection::answer> mesh_client::next(std::uint32_t number,
   const bool ended = waiting.empty() && !state_->open.contains(number);
   if (ended) state_->answers.erase(number);
   guard.unlock();
-  if (!first.frame) return std::move(first.content);
+  if (!first.frame) return received_answer{std::move(first.content), first.is_link_lost};
   auto read = introspection::open_answer(*first.frame);
-  if (!read) return answer{number, ended, "invalid answer: " + read.error().context, {}};
+  if (!read)
+    return received_answer{{number, ended, "invalid answer: " + read.error().context, {}}};
   read->last = ended;
-  return std::move(*read);
-}
-
-bool mesh_client::says_lost(const introspection::answer& x) {
-  return x.last && x.failure.starts_with(no_link);
+  return received_answer{std::move(*read)};
 }
 
 void mesh_client::end(node_index node, std::uint32_t number) {
@@ -308,7 +267,7 @@ void mesh_client::end(node_index node, std::uint32_t number) {
   (void)ask(node, introspection::topic::stop, to_map(introspection::stop_arguments{number}));
 }
 
-static result<value_map> outcome(std::optional<introspection::answer> x, bool up) {
+static result<value_map> outcome(std::optional<received_answer> x, bool up) {
   if (!x) return make_error(errc::unavailable, "timeout: the node hangs or is overloaded");
   if (!x->failure.empty())
     return make_error(up ? errc::forbidden : errc::unavailable, x->failure);

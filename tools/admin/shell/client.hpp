@@ -17,6 +17,10 @@ namespace tallymesh::tally {
 
 using std::chrono::milliseconds;
 
+struct received_answer : introspection::answer {
+  bool is_link_lost = false; ///< then this is not an answer of the node
+};
+
 class mesh_client {
 public:
   /// Starts connecting to `nodes` (indexes in `mesh.nodes`). `member_key`: the link key of a
@@ -32,6 +36,8 @@ public:
   void wait_for(const std::vector<node_index>& nodes, milliseconds limit) const;
   /// Why a node is not connected, in one line.
   std::string trouble(node_index node) const;
+  /// Whether it is not connected because it does not admit our key.
+  bool refuses_key(node_index node) const;
   /// Changes since the last call, such as "link to hq lost: ..." or "hq is back".
   std::vector<std::string> take_notices();
 
@@ -61,9 +67,7 @@ public:
   /// Starts a question with several answers.
   std::uint32_t begin(node_index node, introspection::topic about, value_map arguments);
   /// The next answer, or nothing after the timeout.
-  std::optional<introspection::answer> next(std::uint32_t number, milliseconds limit);
-  /// The connection is lost; this is not an answer of the node.
-  static bool says_lost(const introspection::answer& x);
+  std::optional<received_answer> next(std::uint32_t number, milliseconds limit);
   /// Tells the node to stop, and discards the remaining answers.
   void end(node_index node, std::uint32_t number);
 

@@ -80,9 +80,10 @@ std::vector<node_facts> gather(shell_session& session) {
       out[i].tree = *trees[i];
       continue;
     }
-    out[i].trouble = trees[i].error().context;
-    const std::string prefix = "no link: ";
-    if (out[i].trouble.starts_with(prefix)) out[i].trouble.erase(0, prefix.size());
+    const auto node = session.everyone[i];
+    out[i].trouble =
+        session.client.is_up(node) ? trees[i].error().context : session.client.trouble(node);
+    out[i].refuses_key = session.client.refuses_key(node);
   }
   gather_part(session, out, &node_facts::consensus);
   gather_part(session, out, &node_facts::mempool);

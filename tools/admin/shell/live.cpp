@@ -100,7 +100,7 @@ void take_what_came(shell_session& session, following& x,
     print(x.node, *got);
     if (!got->last) continue;
     x.number.reset();
-    x.lost = mesh_client::says_lost(*got);
+    x.lost = got->is_link_lost;
   }
 }
 
