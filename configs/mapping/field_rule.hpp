@@ -28,6 +28,13 @@ enum class reading_as {
   datetime,
   local_datetime,
 };
+constexpr bool reads_text(reading_as as) {
+  return as == reading_as::automatic || as == reading_as::text;
+}
+constexpr bool reads_date_or_time(reading_as as) {
+  return as == reading_as::date || as == reading_as::datetime
+         || as == reading_as::local_datetime;
+}
 /// What an empty text means.
 enum class blank_as {
   automatic, ///< missing, except in a database, which has NULL for that

@@ -146,7 +146,7 @@ void complete(json::value& rule, const contracts::table& table, const contracts:
     // 13.005 among amounts fits only as 13005, but it is more likely a mistake. 1.250 can fit
     // both ways.
     members.emplace("decimal", guessed.rule.decimal_comma || !guessed.doubt.empty() ? "" : ".");
-  } else if (field.kind >= field_kind::date && field.kind <= field_kind::local_datetime) {
+  } else if (field.is_date_or_time()) {
     constexpr const char* orders[] = {"ymd", "dmy", "mdy"};
     members.emplace("order", guessed.is_order_open
                                  ? ""

@@ -87,7 +87,7 @@ result<configs::field_rule> rule_of(const json::value& rule, const contracts::fi
     out.as = reading_as::number;
     out.decimal_comma = mark == ",";
     out.decimals = static_cast<std::size_t>(decimals);
-  } else if (field.kind >= field_kind::date && field.kind <= field_kind::local_datetime) {
+  } else if (field.is_date_or_time()) {
     const auto order = text_at(rule, "order", "ymd");
     if (order != "ymd" && order != "dmy" && order != "mdy") return invalid("order");
     out.order = order == "ymd"   ? day_order::ymd

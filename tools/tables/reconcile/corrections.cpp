@@ -11,6 +11,10 @@ namespace tallymesh::tally {
 
 namespace {
 
+bool is_text_cell(text::cell_type type) {
+  return type == text::cell_type::untyped || type == text::cell_type::text;
+}
+
 using new_values = std::vector<std::pair<std::string, value>>;
 
 /// What to write into the row; nothing if it needs no correction.
@@ -116,7 +120,7 @@ private:
       const auto cells =
           reader_.is_query() ? untyped_cells({}, row) : untyped_cells(reader_.rules(), row);
       for (auto& [form, number] : columns_)
-        if (!form.rule().column.empty() && row.type(number) <= cell_type::text)
+        if (!form.rule().column.empty() && is_text_cell(row.type(number)))
           form.learn(cells[number]);
       const auto kept = own_.find(row.line);
       if (kept != own_.end()) kept->second.object = reader_.read(row).object;
@@ -132,7 +136,7 @@ private:
 
   result<std::string> written(const used_column& column, const value& content) const {
     const auto type = types_[column.number];
-    if (type <= cell_type::text) return column.form.write(content.to_text());
+    if (is_text_cell(type)) return column.form.write(content.to_text());
     if (type == cell_type::datetime) return content.to_text();
     if (const auto* flag = content.as<bool>();
         flag && type == cell_type::number && !column.form.rule().values)

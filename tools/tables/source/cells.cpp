@@ -85,8 +85,7 @@ result<std::string> read_present_cell(const field_rule& rule, std::optional<fiel
   if (type == cell_type::number) return read_number_cell(rule, target, text);
   if (is_time_type(type)) return read_time_cell(rule, target, text, type);
   if (type == cell_type::bytes
-      && (target.value_or(field_kind::bytes) != field_kind::bytes
-          || rule.as > reading_as::text))
+      && (target.value_or(field_kind::bytes) != field_kind::bytes || !reads_text(rule.as)))
     return cell_fault("is binary, but the field is not; convert it in the query");
   if (rule.as == reading_as::automatic && target == field_kind::datetime)
     if (auto time = configs::read_value({.as = reading_as::datetime, .zone = rule.zone}, text))
@@ -119,7 +118,7 @@ result<std::optional<std::string>> read_cell(const configs::bound_rule& bound,
   const bool can_be_blank = type == cell_type::untyped ? !is_constant
                                                        : type == cell_type::text
                                                              && (rule.blank == blank_as::missing
-                                                                 || rule.as > reading_as::text);
+                                                                 || !reads_text(rule.as));
   if (can_be_blank && configs::is_blank(text))
     return rule.blank == blank_as::empty ? std::optional<std::string>("") : std::nullopt;
   TALLYMESH_TRY(auto value, read_present_cell(rule, target, text, type));
@@ -137,7 +136,7 @@ std::vector<std::string> untyped_cells(const std::vector<configs::bound_rule>& r
   for (std::size_t i = 0; i < cells.size(); ++i)
     if (text::is_unreadable(row.types[i])) cells[i] = unreadable_mark;
   for (const auto& [rule, column] : rules) {
-    if (rule.column.empty() || rule.values || rule.as <= reading_as::text) continue;
+    if (rule.column.empty() || rule.values || reads_text(rule.as)) continue;
     const std::string text(row.cells[column]);
     if (row.types[column] == cell_type::number && rule.decimal_comma)
       std::ranges::replace(cells[column], '.', ',');

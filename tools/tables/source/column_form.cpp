@@ -8,7 +8,7 @@
 namespace tallymesh::tally {
 
 void column_form::learn(std::string_view text) {
-  const bool is_time = rule_.as >= reading_as::date;
+  const bool is_time = reads_date_or_time(rule_.as);
   if ((!is_time && rule_.as != reading_as::number) || !read_value(rule_, text)) return;
   if (!is_time) {
     has_thousands_ |= text.find(rule_.decimal_comma ? '.' : ',') != text.npos;
@@ -32,7 +32,7 @@ result<std::string> column_form::write(std::string_view value) const {
   if (rule_.values) return translated(value);
   std::string text(value);
   if (rule_.as == reading_as::number) text = number(value);
-  if (rule_.as < reading_as::date) return text;
+  if (!reads_date_or_time(rule_.as)) return text;
   // The column's own form is tried first, then a complete one, and UTC last. When clocks are
   // put back, a local time occurs twice, and only an offset tells the two apart.
   auto in_utc = usual_time();

@@ -149,7 +149,7 @@ std::optional<guessed_rule> notation_guess::best() const {
   const bool has_rival = std::ranges::any_of(candidates_, [&](const auto& each) {
     return each.values_hash != candidates_.front().values_hash;
   });
-  out.is_order_open = has_rival && out.rule.as > reading_as::number;
+  out.is_order_open = has_rival && reads_date_or_time(out.rule.as);
   if (out.is_order_open)
     out.doubt = "is the day or the month first? Choose the order";
   else if (has_rival)
