@@ -225,12 +225,8 @@ void director::break_disk(const act& action, const nodes& targets) {
 }
 
 void director::make_byzantine(const act& action, const nodes& targets) {
-  namespace habits = sim::strategy;
-  static constexpr std::uint32_t strategies[] = {
-      habits::twins,     habits::rogue,   habits::lie,    habits::withhold, habits::equivocate,
-      habits::fork_lane, habits::garbage, habits::replay, habits::hoard,    habits::mute};
   for (const auto each : targets)
-    stage_->become(each, strategies[static_cast<std::size_t>(action.habit)]);
+    stage_->become(each, strategy_of(action.habit));
 }
 
 void director::flood(const act& action, const nodes& targets) {

@@ -1,5 +1,7 @@
 #include "tools/lab/faults/meaning.hpp"
 
+#include "tools/lab/simulator/simulation.hpp"
+
 #include <algorithm>
 #include <set>
 
@@ -66,6 +68,33 @@ line_qualities set_lines(line_qualities& all, const node_numbers& some,
 void restore_lines(line_qualities& all, const line_qualities& before) {
   for (const auto& [each, was] : before)
     all[each] = was;
+}
+
+std::uint32_t strategy_of(byzantine_habit habit) {
+  namespace strategy = simulation::strategy;
+  switch (habit) {
+  case byzantine_habit::twin:
+    return strategy::twins;
+  case byzantine_habit::rogue:
+    return strategy::rogue;
+  case byzantine_habit::liar:
+    return strategy::lie;
+  case byzantine_habit::withhold:
+    return strategy::withhold;
+  case byzantine_habit::equivocate:
+    return strategy::equivocate;
+  case byzantine_habit::fork_lane:
+    return strategy::fork_lane;
+  case byzantine_habit::babble:
+    return strategy::garbage;
+  case byzantine_habit::replay:
+    return strategy::replay;
+  case byzantine_habit::hoard:
+    return strategy::hoard;
+  case byzantine_habit::mute:
+    break;
+  }
+  return strategy::mute;
 }
 
 } // namespace tallymesh::faults

@@ -34,4 +34,7 @@ line_qualities set_lines(line_qualities& all, const node_numbers& some,
                          const node_numbers& others, const line_quality& quality);
 void restore_lines(line_qualities& all, const line_qualities& before);
 
+/// The bit of simulation::strategy for this habit.
+std::uint32_t strategy_of(byzantine_habit habit);
+
 } // namespace tallymesh::faults

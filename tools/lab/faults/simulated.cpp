@@ -1,6 +1,7 @@
 #include "tools/lab/faults/simulated.hpp"
 
 #include "tools/lab/faults/director.hpp"
+#include "tools/lab/simulator/rule_names.hpp"
 
 #include <algorithm>
 #include <atomic>
@@ -13,23 +14,24 @@ namespace {
 
 /// The check of the language that a rule of the simulator belongs to.
 std::optional<check> check_of(std::string_view rule) {
+  namespace rule_name = simulation::rule_name;
   struct pair {
     std::string_view rule;
     check violated;
   };
   static constexpr pair known[] = {
-      {"no double vote", check::no_double_vote},
-      {"observe only", check::no_double_vote},
-      {"one batch a place", check::no_double_vote},
-      {"own records", check::no_double_vote},
-      {"one block a height", check::no_divergence},
-      {"same input, same output", check::no_divergence},
-      {"one certified block a view", check::no_divergence},
-      {"no nullification beside a finalization", check::no_divergence},
-      {"never halted", check::no_divergence},
-      {"stored before sent", check::no_lost_ack},
-      {"all final after healing", check::converged},
-      {"quiet when idle", check::quiet},
+      {rule_name::no_double_vote, check::no_double_vote},
+      {rule_name::observe_only, check::no_double_vote},
+      {rule_name::one_batch_a_place, check::no_double_vote},
+      {rule_name::own_records, check::no_double_vote},
+      {rule_name::agreement, check::no_divergence},
+      {rule_name::same_input_same_output, check::no_divergence},
+      {rule_name::one_certified_block_a_view, check::no_divergence},
+      {rule_name::no_nullification_beside_a_finalization, check::no_divergence},
+      {rule_name::never_halted, check::no_divergence},
+      {rule_name::stored_before_sent, check::no_lost_ack},
+      {rule_name::all_final_after_healing, check::converged},
+      {rule_name::quiet_when_idle, check::quiet},
   };
   for (const auto& each : known)
     if (each.rule == rule) return each.violated;

@@ -1,5 +1,7 @@
 #include "tools/lab/simulator/checker.hpp"
 
+#include "tools/lab/simulator/rule_names.hpp"
+
 #include <algorithm>
 
 namespace tallymesh::simulation {
@@ -36,10 +38,10 @@ void checker::end_by(const recovery_plan& plan) {
 }
 
 static bool holds_after_a_plan(std::string_view rule) {
-  return rule == "agreement" || rule == "same input, same output" || rule == "never halted"
-         || rule == "heights are consecutive" || rule == "delivered with its batches"
-         || rule == "observe only" || rule == "quiet when idle"
-         || rule == "participants do not rewind";
+  return rule == rule_name::agreement || rule == rule_name::same_input_same_output
+         || rule == rule_name::never_halted || rule == rule_name::heights_are_consecutive
+         || rule == rule_name::delivered_with_its_batches || rule == rule_name::observe_only
+         || rule == rule_name::quiet_when_idle || rule == rule_name::participants_do_not_rewind;
 }
 
 void checker::report(int node, std::string rule, std::string text) {
@@ -77,16 +79,18 @@ void checker::promise(node_index node, const signed_item& item) {
                      || (before.notarized && before.notarized != promised.notarized)
                      || (before.finalized && before.finalized != promised.finalized);
   if (twice)
-    report(node, "no double vote", "a second " + describe(item));
+    report(node, rule_name::no_double_vote, "a second " + describe(item));
   else if (promised.nullified && promised.finalized)
-    report(node, "no double vote", "nullify and finalize: " + describe(item));
+    report(node, rule_name::no_double_vote, "nullify and finalize: " + describe(item));
   else if (promised.notarized && contradicts_ballot(promised.finalized, *promised.notarized))
-    report(node, "no double vote",
+    report(node, rule_name::no_double_vote,
            "notarize and finalize of different blocks: " + describe(item));
   else if (promised.proposed && !before.proposed && promised.nullified)
-    report(node, "no double vote", "a proposal in a view that it gave up: " + describe(item));
+    report(node, rule_name::no_double_vote,
+           "a proposal in a view that it gave up: " + describe(item));
   else if (promised.notarized && !before.notarized && promised.nullified)
-    report(node, "no double vote", "notarize in a view that it gave up: " + describe(item));
+    report(node, rule_name::no_double_vote,
+           "notarize in a view that it gave up: " + describe(item));
 }
 
 void checker::store(node_index node, const signed_item& item) {
@@ -121,9 +125,10 @@ void checker::committed(node_index node, const std::vector<consensus::record>& r
   for (const auto& record : records) {
     if (const auto* item = std::get_if<vote>(&record)) {
       if (item->signer != node)
-        report(node, "own records", "stored as its own: " + describe(*item));
+        report(node, rule_name::own_records, "stored as its own: " + describe(*item));
       if (self.observes_only)
-        report(node, "observe only", "stored " + describe(*item) + " after its log was lost");
+        report(node, rule_name::observe_only,
+               "stored " + describe(*item) + " after its log was lost");
       promise(node, *item);
       store(node, *item);
     } else if (const auto* own_proposal = std::get_if<consensus::own_proposal>(&record)) {
@@ -152,7 +157,7 @@ void checker::committed(node_index node, const std::vector<batch_ptr>& batches) 
     if (batch->content.lane != node) continue;
     const auto [place, fresh] = nodes_[node].lane.emplace(batch->content.seq, batch->id);
     if (!fresh && place->second != batch->id)
-      report(node, "one batch a place", "a second batch " + describe(batch->tip()));
+      report(node, rule_name::one_batch_a_place, "a second batch " + describe(batch->tip()));
   }
 }
 
@@ -186,7 +191,7 @@ void checker::check_sent(node_index node, const proposal& message, const model_d
   promise(node, message.block->as_item());
   check_valid(node, message.block->id, disk);
   if (check_order_ && !is_stored(nodes_[node], message.block->as_item()))
-    report(node, "stored before sent", "proposal " + describe(message.block->content));
+    report(node, rule_name::stored_before_sent, "proposal " + describe(message.block->content));
 }
 
 void checker::check_sent(node_index node, const fetched_range& range, const model_disk&) {
@@ -196,7 +201,7 @@ void checker::check_sent(node_index node, const fetched_range& range, const mode
 void checker::check_sent(node_index node, const batch_message& message,
                          const model_disk& disk) {
   if (check_order_ && !disk.find(message.batch->id))
-    report(node, "stored before sent", "batch " + describe(message.batch->tip()));
+    report(node, rule_name::stored_before_sent, "batch " + describe(message.batch->tip()));
 }
 
 void checker::check_sent(node_index node, const have_message& message, const model_disk& disk) {
@@ -210,15 +215,15 @@ void checker::check_vote(node_index node, const vote& item, const model_disk& di
                      || (item.kind == item_kind::finalize && !promised.finalized)
                      || (item.kind == item_kind::nullify && !promised.nullified);
   if (fresh && self.observes_only)
-    report(node, "observe only", "sent " + describe(item) + " after its log was lost");
+    report(node, rule_name::observe_only, "sent " + describe(item) + " after its log was lost");
   promise(node, item);
   if (item.kind == item_kind::notarize) check_valid(node, item.subject, disk);
   // A certificate can contain a vote from before the log was lost, which is not on the disk.
   if (!check_order_ || self.observes_only || self.has_old_votes) return;
-  if (!is_stored(self, item)) report(node, "stored before sent", describe(item));
+  if (!is_stored(self, item)) report(node, rule_name::stored_before_sent, describe(item));
   if (item.kind != item_kind::nullify) {
     if (!self.kept.contains(item.subject))
-      report(node, "stored before sent", describe(item) + " without its block");
+      report(node, rule_name::stored_before_sent, describe(item) + " without its block");
     check_batches_stored(node, item, disk);
   }
   // S15: the certificates that cleared all lower views are stored before this vote is sent.
@@ -235,7 +240,7 @@ void checker::check_vote(node_index node, const vote& item, const model_disk& di
     --end_view;
   for (auto view = first_view; view < end_view && !failed(); ++view)
     if (!self.cleared.contains(view))
-      report(node, "stored before sent",
+      report(node, rule_name::stored_before_sent,
              describe(item) + ", and view " + std::to_string(view)
                  + " is not cleared by a stored certificate");
 }
@@ -380,14 +385,16 @@ void checker::check_final_block(node_index node, const sealed_block& block) {
 void checker::check_batches_stored(node_index node, const vote& item, const model_disk& disk) {
   const auto found = blocks_.find(item.subject);
   if (found == blocks_.end())
-    return report(node, "stored before sent", describe(item) + " of a block never seen");
+    return report(node, rule_name::stored_before_sent,
+                  describe(item) + " of a block never seen");
   const auto& content = found->second->content;
   const auto* below = cut_after(content.parent);
   if (!below)
-    return report(node, "stored before sent", describe(item) + " on a parent never seen");
+    return report(node, rule_name::stored_before_sent,
+                  describe(item) + " on a parent never seen");
   for (const auto& tip : content.cut)
     if (tip.lane >= below->size() || !disk.holds_chain(tip, (*below)[tip.lane].seq))
-      return report(node, "stored before sent",
+      return report(node, rule_name::stored_before_sent,
                     describe(item) + " without batch " + describe(tip));
 }
 
@@ -489,7 +496,7 @@ void checker::check_tips(node_index node, const std::vector<lane_tip>& tips,
     for (auto seq = tip.seq; seq > 0 && !known.contains(next_digest); --seq) {
       const auto* stored = disk.find(next_digest);
       if (!stored)
-        return report(node, "stored before sent",
+        return report(node, rule_name::stored_before_sent,
                       "have " + describe(tip) + " without batch " + std::to_string(seq));
       known.insert(next_digest);
       next_digest = (*stored)->content.parent;
@@ -523,11 +530,11 @@ void checker::hold(node_index node, const certificate& certificate) {
   if (certificate.kind == item_kind::nullify)
     of_view.nullified = true;
   else if (conflicts(of_view.notarized) || conflicts(of_view.finalized))
-    return report(node, "one certified block a view", describe(certificate));
+    return report(node, rule_name::one_certified_block_a_view, describe(certificate));
   if (certificate.kind == item_kind::notarize) of_view.notarized = certificate.block;
   if (certificate.kind == item_kind::finalize) of_view.finalized = certificate.block;
   if (of_view.nullified && of_view.finalized)
-    report(node, "no nullification beside a finalization", describe(certificate));
+    report(node, rule_name::no_nullification_beside_a_finalization, describe(certificate));
 }
 
 // --- blocks
@@ -564,10 +571,10 @@ void checker::delivered(node_index node, const consensus::deliver& delivery) {
   const auto& content = delivery.block->content;
   learn(delivery.block);
   if (content.height != self.delivered + 1)
-    report(node, "heights are consecutive",
+    report(node, rule_name::heights_are_consecutive,
            "delivered " + describe(content) + " after h" + std::to_string(self.delivered));
   else if (content.parent != self.delivered_block)
-    report(node, "heights are consecutive",
+    report(node, rule_name::heights_are_consecutive,
            "delivered " + describe(content) + ", which does not follow the block before");
   self.delivered = content.height;
   self.delivered_block = delivery.block->id;
@@ -581,7 +588,7 @@ void checker::delivered(node_index node, const consensus::deliver& delivery) {
   const auto [place, first] = decided_.emplace(
       content.height, decision{delivery.block->id, std::nullopt, delivery.full_cut});
   if (!first && place->second.block != delivery.block->id)
-    report(node, "agreement",
+    report(node, rule_name::agreement,
            "delivered " + describe(content) + " " + delivery.block->id.short_hex()
                + ", another node has " + place->second.block.short_hex());
   if (delivery.finalization) {
@@ -600,7 +607,7 @@ void checker::executed(node_index node, block_height height, const digest& execu
   if (!place.execution)
     place.execution = execution;
   else if (*place.execution != execution)
-    report(node, "same input, same output",
+    report(node, rule_name::same_input_same_output,
            "execution digest of h" + std::to_string(height) + " differs");
 }
 
@@ -631,7 +638,7 @@ void checker::accepted(node_index node, const operation_id& id, bool is_stored) 
 }
 
 void checker::halted(node_index node, const std::string& reason) {
-  report(node, "never halted", reason);
+  report(node, rule_name::never_halted, reason);
 }
 
 /// The node may reuse the number of a lost batch only if no other node has the batch.

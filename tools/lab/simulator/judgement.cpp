@@ -1,5 +1,6 @@
 // The part of `world` that checks the end of a run: after healing, all accepted operations
 // become final on all nodes, and then the mesh is idle.
+#include "tools/lab/simulator/rule_names.hpp"
 #include "tools/lab/simulator/world.hpp"
 
 #include <algorithm>
@@ -39,8 +40,9 @@ void world::judge() {
   const bool late = options_.directed && !problem.empty()
                     && now_us_ - heal_us_ > options_.directed->settle_within_us;
   if (late || now_us_ - heal_us_ > deadline_us)
-    return checker_.report(-1, problem.empty() ? "quiet when idle" : "all final after healing",
-                           problem.empty() ? why_not_quiet() : problem);
+    return checker_.report(
+        -1, problem.empty() ? rule_name::quiet_when_idle : rule_name::all_final_after_healing,
+        problem.empty() ? why_not_quiet() : problem);
   after(poll_interval_us, [this] { judge(); });
 }
 
@@ -113,7 +115,7 @@ void world::watch_silence() {
     for (const auto& process : processes_) {
       if (!process->honest() || process->dormant) continue;
       if (process->last_activity_us() > *silent_since_us_)
-        return checker_.report(process->node(), "quiet when idle",
+        return checker_.report(process->node(), rule_name::quiet_when_idle,
                                "still " + process->last_deed());
       if (const auto source = process->source(); source && !checker_.is_honest(*source))
         return checker_.report(process->node(), "a silent source is replaced",
@@ -122,7 +124,7 @@ void world::watch_silence() {
       const auto status_us = std::min<std::int64_t>(1'000'000, 2000 * delta_ms_);
       const auto allowed = (watched_us / status_us + watched_us / 1'000'000 + 2) * (size_ - 1);
       if (process->talk() > allowed)
-        return checker_.report(process->node(), "quiet when idle",
+        return checker_.report(process->node(), rule_name::quiet_when_idle,
                                std::to_string(process->talk()) + " messages in "
                                    + std::to_string(watched_us / 1'000'000) + " s");
     }

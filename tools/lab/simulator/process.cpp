@@ -3,6 +3,7 @@
 #include "messages/base/overload.hpp"
 #include "messages/protocol/peer_protocol.hpp"
 #include "tools/lab/simulator/quick_credentials.hpp"
+#include "tools/lab/simulator/rule_names.hpp"
 #include "tools/lab/simulator/world.hpp"
 
 namespace tallymesh::simulation {
@@ -215,7 +216,7 @@ void process::enter_epoch(Settings& configuration) {
   configuration.retired = has_left();
   if (disk_.has_key(node_) || !honest_) return;
   configuration.keys.sign = [this](bytes_view) {
-    checks().report(node_, "observe only", "signs, but has no vote key");
+    checks().report(node_, rule_name::observe_only, "signs, but has no vote key");
     return signature{};
   };
 }
@@ -660,7 +661,7 @@ void process::execute() {
     const auto executed = disk_.execute(next);
     if (!executed) {
       if (honest_)
-        checks().report(node_, "delivered with its batches", executed.error().context);
+        checks().report(node_, rule_name::delivered_with_its_batches, executed.error().context);
       return;
     }
     const auto height = next.block->content.height;

@@ -1,6 +1,7 @@
 // The part of `world` that plays the operators in a recovery (S30).
 #include "actors/machines/recovery/plan.hpp"
 #include "tools/lab/simulator/quick_credentials.hpp"
+#include "tools/lab/simulator/rule_names.hpp"
 #include "tools/lab/simulator/world.hpp"
 
 namespace tallymesh::simulation {
@@ -77,7 +78,7 @@ void world::recover(const std::vector<node_index>& participants) {
     }
     if (!continues(*process->disk().ledger().back().block)) { // S30.7: its data is moved away
       if (plan.terms.next.find(process->node()))
-        return checker_.report(process->node(), "participants do not rewind",
+        return checker_.report(process->node(), rule_name::participants_do_not_rewind,
                                "refuses the plan");
       process->put_back(empty_disk(), false);
     }

@@ -253,23 +253,10 @@ void parser::add_heal(words& words, duration when) {
 
 void parser::read_checks(words& words, statement& into) {
   do {
-    into.checks.push_back(static_cast<check>(
-        words.one_of("a check", {"no_divergence", "no_lost_ack", "no_double_vote",
-                                 "exactly_once", "balances_zero", "bounded_memory", "converged",
-                                 "all_acked_final", "quiet"})));
-    if (words.failed()) return;
-    const auto added = into.checks.back();
-    const bool timed =
-        added == check::converged || added == check::all_acked_final || added == check::quiet;
-    if (into.type == kind::always && timed)
-      return words.fail_here(std::string(to_string(into.checks.back()))
-                             + " cannot hold always: write 'within 60s after heal "
-                             + std::string(to_string(into.checks.back())) + "'");
-    if (into.type != kind::after_idle && into.checks.back() == check::quiet)
-      return words.fail_here("quiet needs idleness: write 'after idle 5s quiet'");
-    if (into.type == kind::after_idle && into.checks.back() != check::quiet)
-      return words.fail_here("after idle only quiet is checked: write 'always "
-                             + std::string(to_string(into.checks.back())) + "'");
+    into.checks.push_back(words.one_value_of(
+        "a check", {check::no_divergence, check::no_lost_ack, check::no_double_vote,
+                    check::exactly_once, check::balances_zero, check::bounded_memory,
+                    check::converged, check::all_acked_final, check::quiet}));
   } while (words.take(",") || !words.at_end());
 }
 
@@ -318,32 +305,57 @@ void parser::read_quality(words& words, line_quality& into, std::optional<durati
 
 act parser::read_act(words& words) {
   act action;
-  constexpr verb verbs[] = {
-      verb::partition,  verb::one_way,   verb::cut,        verb::line,
-      verb::kill,       verb::start,     verb::stop,       verb::resume,
-      verb::disk,       verb::clock,     verb::flood,      verb::lose_vote_log,
-      verb::kill_actor, verb::crash_at,  verb::power_loss, verb::live,
-      verb::converged,  verb::quiet,     verb::restore,    verb::add,
-      verb::remove,     verb::rekey,     verb::recover,    verb::pause_actor,
-      verb::wipe,       verb::checkpoint};
-  constexpr std::size_t others = std::size(verbs);
-  const auto which =
-      words.one_of("what happens",
-                   {"partition",  "one",        "cut",    "link",   "kill",      "start",
-                    "stop",       "continue",   "disk",   "clock",  "flood",     "lose",
-                    "kill_actor", "crash",      "power",  "live",   "converged", "quiet",
-                    "restore",    "add",        "remove", "rekey",  "recover",   "pause_actor",
-                    "wipe",       "checkpoint", "twin",   "rogue",  "liar",      "withhold",
-                    "equivocate", "fork",       "babble", "replay", "hoard",     "mute"});
+  struct meaning {
+    std::string_view first_word;
+    verb kind;
+    byzantine_habit habit = {};
+  };
+  static constexpr meaning meanings[] = {
+      {"partition", verb::partition},
+      {"one", verb::one_way},
+      {"cut", verb::cut},
+      {"link", verb::line},
+      {"kill", verb::kill},
+      {"start", verb::start},
+      {"stop", verb::stop},
+      {"continue", verb::resume},
+      {"disk", verb::disk},
+      {"clock", verb::clock},
+      {"flood", verb::flood},
+      {"lose", verb::lose_vote_log},
+      {"kill_actor", verb::kill_actor},
+      {"crash", verb::crash_at},
+      {"power", verb::power_loss},
+      {"live", verb::live},
+      {"converged", verb::converged},
+      {"quiet", verb::quiet},
+      {"restore", verb::restore},
+      {"add", verb::add},
+      {"remove", verb::remove},
+      {"rekey", verb::rekey},
+      {"recover", verb::recover},
+      {"pause_actor", verb::pause_actor},
+      {"wipe", verb::wipe},
+      {"checkpoint", verb::checkpoint},
+      {"twin", verb::byzantine, byzantine_habit::twin},
+      {"rogue", verb::byzantine, byzantine_habit::rogue},
+      {"liar", verb::byzantine, byzantine_habit::liar},
+      {"withhold", verb::byzantine, byzantine_habit::withhold},
+      {"equivocate", verb::byzantine, byzantine_habit::equivocate},
+      {"fork", verb::byzantine, byzantine_habit::fork_lane},
+      {"babble", verb::byzantine, byzantine_habit::babble},
+      {"replay", verb::byzantine, byzantine_habit::replay},
+      {"hoard", verb::byzantine, byzantine_habit::hoard},
+      {"mute", verb::byzantine, byzantine_habit::mute},
+  };
+  std::vector<std::string_view> first_words;
+  for (const auto& each : meanings)
+    first_words.push_back(each.first_word);
+  const auto& meant = meanings[words.one_of("what happens", first_words)];
   if (words.failed()) return action;
-  if (which >= others) {
-    action.kind = verb::byzantine;
-    action.habit = static_cast<byzantine_habit>(which - others);
-    if (action.habit == byzantine_habit::fork_lane)
-      words.expect("lane", "'fork lane' and nodes");
-  } else {
-    action.kind = verbs[which];
-  }
+  action.kind = meant.kind;
+  action.habit = meant.habit;
+  if (action.habit == byzantine_habit::fork_lane) words.expect("lane", "'fork lane' and nodes");
   read_act_about(words, action);
   return action;
 }
@@ -465,16 +477,18 @@ void parser::read_partition(words& words, act& action) {
 
 void parser::read_disk(words& words, act& action) {
   action.sets.push_back(words.set());
-  action.disk = static_cast<disk_fault>(
-      words.one_of("what is wrong with the disk", {"full", "eio", "torn", "slow"}));
+  action.disk =
+      words.one_value_of("what is wrong with the disk", {disk_fault::full, disk_fault::eio,
+                                                         disk_fault::torn, disk_fault::slow});
 }
 
 void parser::read_flood(words& words, act& action) {
   action.sets.push_back(words.set());
   words.expect("with",
                "'with operations', 'with garbage', 'with strangers' or 'with slow_readers'");
-  action.flood = static_cast<flood_of>(
-      words.one_of("what comes", {"operations", "garbage", "strangers", "slow_readers"}));
+  action.flood =
+      words.one_value_of("what comes", {flood_of::operations, flood_of::garbage,
+                                        flood_of::strangers, flood_of::slow_readers});
   words.expect("rate", "'rate' and how many a second, such as 'rate 500/s'");
   action.rate_per_s = words.rate("500/s", script_limits::rate_per_s);
   if (!words.failed() && !words.next_is("for")) words.fail_next("for how long? write 'for 2s'");
@@ -482,9 +496,12 @@ void parser::read_flood(words& words, act& action) {
 
 void parser::read_crash(words& words, act& action) {
   action.sets.push_back(words.set());
-  const auto before_or_after = words.one_of("a moment", {"before", "after"});
-  const auto point = words.one_of("a point", {"persist", "send"});
-  action.crashes_at = static_cast<crash_point>(point * 2 + before_or_after);
+  using enum crash_point;
+  const bool is_before = words.one_of("a moment", {"before", "after"}) == 0;
+  if (words.one_of("a point", {"persist", "send"}) == 0)
+    action.crashes_at = is_before ? before_persist : after_persist;
+  else
+    action.crashes_at = is_before ? before_send : after_send;
   if (!words.at_end() && !words.next_is("for")) action.count = words.number("3", 1, 100'000);
 }
 

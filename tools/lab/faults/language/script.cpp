@@ -32,6 +32,20 @@ bool makes_faulty(verb kind) {
          || kind == verb::wipe;
 }
 
+std::string_view to_string(disk_fault kind) {
+  switch (kind) {
+  case disk_fault::full:
+    return "full";
+  case disk_fault::eio:
+    return "eio";
+  case disk_fault::torn:
+    return "torn";
+  case disk_fault::slow:
+    break;
+  }
+  return "slow";
+}
+
 std::string_view to_string(flood_of kind) {
   static constexpr std::string_view names[] = {"operations", "garbage", "strangers",
                                                "slow_readers"};

@@ -146,6 +146,7 @@ std::string_view to_string(verb kind);
 /// The nodes then count as faulty, and the script must give them by number.
 bool makes_faulty(verb kind);
 bool changes_members(verb kind);
+std::string_view to_string(disk_fault kind);
 std::string_view to_string(flood_of kind);
 std::string_view to_string(byzantine_habit habit);
 

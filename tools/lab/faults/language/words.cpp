@@ -88,7 +88,7 @@ std::string quote(std::string_view word) {
 
 } // namespace
 
-std::string nearest(std::string_view wrong, std::initializer_list<std::string_view> known) {
+std::string nearest(std::string_view wrong, const std::vector<std::string_view>& known) {
   std::string_view best;
   std::size_t min_changes = 3; // at most two changes
   for (const auto each : known)
@@ -177,7 +177,7 @@ void words::expect_end(std::string_view what_may_follow) {
 }
 
 std::size_t words::one_of(std::string_view description,
-                          std::initializer_list<std::string_view> known) {
+                          const std::vector<std::string_view>& known) {
   if (!at_end() && !items_[next_].is_quoted)
     if (const auto at = std::find(known.begin(), known.end(), items_[next_].text);
         at != known.end()) {

@@ -6,6 +6,7 @@
 #include "tools/lab/faults/language/script.hpp"
 
 #include <initializer_list>
+#include <vector>
 
 namespace tallymesh::faults {
 
@@ -30,8 +31,15 @@ public:
   void expect(std::string_view word, std::string_view instead);
   void expect_end(std::string_view what_may_follow);
   /// The index of the next word in `known`. The error suggests the most similar one, or all.
-  std::size_t one_of(std::string_view description,
-                     std::initializer_list<std::string_view> known);
+  std::size_t one_of(std::string_view description, const std::vector<std::string_view>& known);
+  /// The same for the values of an enum, by their `to_string`. The first one after an error.
+  template <class Enum>
+  Enum one_value_of(std::string_view description, std::initializer_list<Enum> known) {
+    std::vector<std::string_view> names;
+    for (const auto each : known)
+      names.push_back(to_string(each));
+    return known.begin()[one_of(description, names)];
+  }
 
   std::string quoted(std::string_view example);
   std::string word(std::string_view example);

@@ -3,6 +3,7 @@
 #include "actors/peer_link/framing.hpp"
 #include "actors/peer_link/tls_session.hpp"
 #include "messages/base/clock.hpp"
+#include "tools/lab/faults/meaning.hpp"
 #include "tools/lab/faults/real/false_history.hpp"
 #include "tools/lab/faults/real/sockets.hpp"
 #include "tools/lab/simulator/adversary.hpp"
@@ -59,14 +60,6 @@ bytes whole_frame(frame_kind kind, bytes_view body) {
 bytes data_frame(bytes_view body) { return whole_frame(frame_kind::data, body); }
 
 } // namespace
-
-std::uint32_t strategy_of(byzantine_habit habit) {
-  namespace habits = simulation::strategy;
-  static constexpr std::uint32_t strategies[] = {
-      habits::twins,     habits::rogue,   habits::lie,    habits::withhold, habits::equivocate,
-      habits::fork_lane, habits::garbage, habits::replay, habits::hoard,    habits::mute};
-  return strategies[static_cast<std::size_t>(habit)];
-}
 
 struct byzantine_nodes::state {
   struct timer {

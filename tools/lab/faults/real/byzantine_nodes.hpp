@@ -44,7 +44,4 @@ private:
   std::unique_ptr<state> state_;
 };
 
-/// The bit of simulation::strategy for this habit.
-std::uint32_t strategy_of(byzantine_habit habit);
-
 } // namespace tallymesh::faults

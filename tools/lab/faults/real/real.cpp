@@ -494,8 +494,13 @@ void real_run::vote_on_decision() {
       over.submit_lines(line, {{"wait", "finalized"}, {"timeout_ms", 100}}, 500ms);
   if (!answer) return;
   last_vote_ = answer->body;
-  if (last_vote_.find(R"("ok":false)") != std::string::npos) id.clear();
-  if (last_vote_.find(R"("decided":true)") != std::string::npos) finish_decision();
+  const auto receipt = api::parse<api::receipt>(last_vote_);
+  if (!receipt) return; // not final yet
+  if (!receipt->ok) id.clear();
+  const auto decides = [](const api::receipt::event& event) {
+    return event.name == "node_vote" && tally::flag_at(event.what.json, "decided");
+  };
+  if (std::ranges::any_of(receipt->events, decides)) finish_decision();
 }
 
 void real_run::finish_decision() {
@@ -675,13 +680,25 @@ void real_run::check_actor(const actor_killer::killed& victim, pid_t process,
      [this, victim, process, since] { check_actor(victim, process, since); });
 }
 
+disk_state disk_state_of(disk_fault fault) {
+  switch (fault) {
+  case disk_fault::full:
+    return disk_state::full;
+  case disk_fault::eio:
+    return disk_state::eio;
+  case disk_fault::torn:
+    return disk_state::torn;
+  case disk_fault::slow:
+    break;
+  }
+  return disk_state::slow;
+}
+
 void real_run::break_disk(const act& action, const node_numbers& targets) {
-  static constexpr disk_state states[] = {disk_state::full, disk_state::eio, disk_state::torn,
-                                          disk_state::slow};
   for (const auto each : targets) {
     auto& control = mesh_->control(each);
     control.slow_ms = slow_ms;
-    control.disk = static_cast<std::uint32_t>(states[static_cast<std::size_t>(action.disk)]);
+    control.disk = static_cast<std::uint32_t>(disk_state_of(action.disk));
     if (action.disk != disk_fault::slow) may_die_.insert(each);
   }
   later(action.lasting, [this, targets] {
