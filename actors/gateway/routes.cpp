@@ -237,7 +237,7 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        "testWebhook", "Send a test event"},
 
       {"GET", "/v1/copies", {}, diagnostic(readers), monitoring, page, get_copies,
-       "listCopies", "Which databases and files of all parties are in step with the chain"},
+       "listCopies", "Which databases and files of all parties are in sync with the chain"},
       {"GET", "/v1/syncs", {}, diagnostic(readers), monitoring, page, get_syncs,
        "listSyncs", "What the processes of `tally sync` have reported to this node"},
       {"POST", "/v1/syncs/{name}", {}, diagnostic(programs), monitoring, page, post_sync,

@@ -294,7 +294,7 @@ class Screen(unittest.TestCase):
         self.assertEqual(browser.problems(), [])
 
     def assert_all_green(self):
-        browser.find(".glance.good", f"{total} of {total} copies of the data are in step.")
+        browser.find(".glance.good", f"{total} of {total} copies of the data are in sync.")
         browser.find(".verdict.good")
         self.assertEqual(troubles(), {})
 
@@ -324,7 +324,7 @@ class AllInStep(Screen):
         browser.find(".roles", "May write or call actions")
         self.assertRegex(in_picture("partner/hq"), "; May write or call actions; May read$")
         self.assertRegex(in_picture(f"partner/{KILLED}"), "; May write or call actions for own records; May read own records only$")
-        self.assertRegex(in_picture(f"copy/{KILLED}/database/erp"), "; In step; Receives$")
+        self.assertRegex(in_picture(f"copy/{KILLED}/database/erp"), "; In sync; Receives$")
         self.assertEqual(browser.texts(f".node [href^='#/copy/{CONFLICTING}/']"), [])  # it has only divisions
         self.assertEqual(browser.violations(), [])
         browser.find("[name=contract] [value=divisions]").click()
@@ -401,7 +401,7 @@ class Faults(Screen):
         parties = browser.texts("tbody th")
         self.assertEqual((len(parties), set(parties[:3])), (total, {BYPASSED, COMPARING, CONFLICTING}))
         self.assertRegex(browser.find("tbody tr", BYPASSED).text, r"1 record differs\s.*compared \d+ \w+ ago")
-        self.assertIn("In step", browser.find("tbody tr", "hq").text)
+        self.assertIn("In sync", browser.find("tbody tr", "hq").text)
         browser.find("[type=checkbox]").click()
         wait_for(lambda: len(browser.texts("tbody th")) == 6)
         browser.fill("[name=copies]", KILLED)
@@ -469,7 +469,7 @@ class Mended(Screen):
         browser.find(".glance.bad")
         self.assertEqual(browser.texts(".verdict.good"), [])
         browser.go("mesh")
-        browser.find(".verdict.warn", "4 copies of the data are not in step")
+        browser.find(".verdict.warn", "4 copies of the data are not in sync")
 
         browser.go("overview")
         syncs[KILLED].start()

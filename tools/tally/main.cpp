@@ -40,7 +40,7 @@ static void add_commands(command& program, char** argv) {
   program.heading("Rows");
   add({add_query, add_sql, add_store, add_call, add_erase});
   program.heading("Your own data");
-  delegate("tally-sync", "sync", "Keep a database of your own in step with the chain.");
+  delegate("tally-sync", "sync", "Keep a database of your own in sync with the chain.");
   add({add_copy, add_reconcile, add_export, add_map, add_xml});
   program.heading("Business");
   add({add_contract, add_deliveries, add_take, add_settle, add_discrepancies});

@@ -22,7 +22,7 @@ a_problem_is_shown_at_its_table_and_only_to_its_readers() {
   put items '{"id":1,"quantity":5}' '{"id":2,"quantity":6}'
   eventually causes_are '{"trade.items": ["rejected", 2], "trade.orders": ["refused", 1], "trade.people": ["none"]}'
   expect 0 "$tally" status
-  out_has '0 of 1 copy in step' 'hq/sync' refused
+  out_has '0 of 1 copy in sync' 'hq/sync' refused
   expect 1 "$tally" shell hq -c why
 
   expect 0 "$tally" account add visitor --save

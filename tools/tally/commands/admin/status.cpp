@@ -89,7 +89,7 @@ void print_copies(const api::copy_list& list) {
   std::cout << '\n'
             << painted(list.in_step == list.total ? colour::green : colour::bold,
                        grouped(list.in_step) + " of " + grouped(list.total)
-                           + (list.total == 1 ? " copy in step" : " copies in step"))
+                           + (list.total == 1 ? " copy in sync" : " copies in sync"))
             << (list.not_compared == 0
                     ? ""
                     : " (" + grouped(list.not_compared) + " of them not compared yet)")

@@ -21,7 +21,7 @@ const loadCopies = () => (request ??= get('/v1/copies', {}, { timeoutMs }).final
 
 /**
  * As useLoad, but it also loads without a block, because silence causes none. `current` is the response only while it can be
- * trusted. After a failure, or in a tab that was hidden for long, the last response could show a dead copy as in step.
+ * trusted. After a failure, or in a tab that was hidden for long, the last response could show a dead copy as in sync.
  */
 export function useCopies() {
   const { stale } = useLive();

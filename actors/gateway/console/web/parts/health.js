@@ -37,7 +37,7 @@ export const erasureFindings = findingsWith(['erasure_open', 'erasure_excepts'])
 
 export const confirmsChanges = (mesh) => mesh.verdict === 'idle' || mesh.verdict === 'finalizes';
 
-/** Working nodes are green only if all copies are known to be in step. With `belowCopies`, the page has already said if they are not. */
+/** Working nodes are green only if all copies are known to be in sync. With `belowCopies`, the page has already said if they are not. */
 function verdictOfCopies(copies, belowCopies) {
   const troubled = copies && copies.total - copies.in_step;
   if (troubled === 0) return ['good', t('verdict.well')];

@@ -45,13 +45,13 @@ function Figure({ of: { total, in_step, not_compared, copies, now_ms }, children
     <section class="glance ${tone}">
       <div class="summary">
         <${Icon} name=${tone} />
-        <div class="grow"><h2 aria-live="polite">${t('copies.figure', { in_step, total })}</h2><p>${notes.filter(Boolean).join(' ')}</p></div>
+        <div class="grow"><h2 aria-live="polite">${t('copies.figure', { in_step, total, n: total === 1 ? 1 : in_step })}</h2><p>${notes.filter(Boolean).join(' ')}</p></div>
       </div>
       ${children}
     </section>`;
 }
 
-/** A line for each copy that is not in step, worst first. Those of a silent node share one, at the place of the first. */
+/** A line for each copy that is not in sync, worst first. Those of a silent node share one, at the place of the first. */
 function Troubles({ of: { copies, now_ms } }) {
   const titleOfTable = useTableTitles();
   const [expanded, setExpanded] = useState(false);

@@ -360,7 +360,7 @@ export default {
   // Synchronisations
   'syncs': ['Synchronisations', '数据库同步'],
   'syncs.about': [
-    'Databases that are kept in step with the chain, as they report to {node}.',
+    'Databases that are kept in sync with the chain, as they report to {node}.',
     '与链上数据保持同步的自有数据库，状态由同步程序上报给 {node}。',
   ],
   'syncs.none': ['There is no synchronisation that you can see.', '没有您可以查看的同步任务。'],

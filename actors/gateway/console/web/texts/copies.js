@@ -6,19 +6,19 @@ export default {
     '各参与方保存共享数据的数据库和文件。仅显示您有权读取的数据表。',
   ],
   'copies.figure': [
-    '{in_step} of {total} {total|copy|copies} of the data {in_step|is|are} in step.',
+    '{in_step} of {total} {total|copy|copies} of the data {n|is|are} in sync.',
     '{total} 个数据副本中，{in_step} 个同步正常。',
   ],
   'copies.troubled': ['{n} {n|is|are} not.', '其余 {n} 个需要关注。'],
   'copies.need_person': ['{n} {n|is|are} not, and {urgent} {urgent|needs|need} a person.', '其余 {n} 个中有 {urgent} 个需要人工处理。'],
   'copies.not_compared': [
-    'Of those in step, {n} {n|has|have} all changes, but no comparison of all records yet.',
+    'Of those in sync, {n} {n|has|have} all changes, but no comparison of all records yet.',
     '同步正常的副本中有 {n} 个已收发全部变更，但尚未逐条比对。',
   ],
   'copies.oldest': ['The oldest comparison was {time} ago.', '最久的一次比对在 {time}前。'],
   'copies.none': ['There is no copy of the data that you can see.', '没有您可以查看的数据副本。'],
   'copies.hint': [
-    'A copy is a database that `tally sync` keeps in step, or a file that was compared with a table.',
+    'A copy is a database that `tally sync` keeps in sync, or a file that was compared with a table.',
     '副本是由 `tally sync` 同步的数据库，或与数据表比对过的文件。',
   ],
   'copies.hint.user': [
@@ -31,12 +31,12 @@ export default {
   'copies.all': ['All copies', '全部副本'],
   'copies.of_silent_node': ['Its node does not report, so the state of {n} copies is unknown.', '节点未上报状态，{n} 个副本情况不明。'],
   'copies.filter': ['Party, node or copy', '参与方、节点或副本'],
-  'copies.only_troubled': ['Only those not in step', '只看需要关注的'],
+  'copies.only_troubled': ['Only those not in sync', '只看需要关注的'],
   'copies.shown': ['{n} of {total} {total|party|parties} with copies', '共 {total} 个参与方有副本，显示 {n} 个'],
   'copies.no_match': ['No copy fits this filter.', '没有符合条件的副本。'],
   'verdict.nodes_well': ['All nodes are working.', '所有节点均在运行。'],
   'verdict.copies': [
-    'The nodes are working, but {n} {n|copy of the data is|copies of the data are} not in step.',
+    'The nodes are working, but {n} {n|copy of the data is|copies of the data are} not in sync.',
     '节点均在运行，但有 {n} 个数据副本需要关注。',
   ],
 
@@ -74,7 +74,7 @@ export default {
     '可用 `tally reconcile --record NAME` 重新比对，或用 `DELETE /v1/comparisons/NAME` 删除该比对。',
   ],
 
-  'copy.state.in_step': ['In step', '同步正常'],
+  'copy.state.in_step': ['In sync', '同步正常'],
   'copy.state.behind': ['Behind', '落后'],
   'copy.state.behind.time': ['Behind by {time}', '落后 {time}'],
   'copy.state.unknown': ['Unknown', '状态未知'],
@@ -83,7 +83,7 @@ export default {
   'copy.state.differing.count': ['{n} {n|record differs|records differ}', '{n} 条记录不一致'],
 
   // For each cause: what is wrong, and what to do about it.
-  'copy.cause.none': ['This copy is in step.', '该副本同步正常。'],
+  'copy.cause.none': ['This copy is in sync.', '该副本同步正常。'],
   'copy.cause.rows_differ': ['Its data differs from the chain.', '数据与链上不一致。'],
   'copy.advice.rows_differ': [
     'List the records that differ, decide which side is right, and repair the other one.',

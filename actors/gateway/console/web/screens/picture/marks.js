@@ -17,7 +17,7 @@ const signs = {
 };
 const arrows = { sends: 'M8 4.5v7M5.7 6.7L8 4.4l2.3 2.3', receives: 'M8 4.5v7M5.7 9.3L8 11.6l2.3-2.3' };
 
-/** With `isDirected`, a copy that is in step has arrows for what it `sends` and `receives`. */
+/** With `isDirected`, a copy that is in sync has arrows for what it `sends` and `receives`. */
 export function CopyMark({ of: copy, isDirected }) {
   const shape = copy.kind === 'database' ? 'database' : 'file';
   const directions =
