@@ -155,10 +155,11 @@ exit_code run_down(const process_options& options, const invocation& args) {
   const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(options.timeout_s);
   for (const auto& [at, process] : all) {
     std::string state = "was not running";
+    bool ended = true;
     if (process) {
       const auto left =
           std::chrono::duration_cast<milliseconds>(end - std::chrono::steady_clock::now());
-      bool ended = process->wait_for_end(left);
+      ended = process->wait_for_end(left);
       state = "stopped";
       if (!ended && options.force) {
         process->send(SIGKILL);
@@ -174,7 +175,7 @@ exit_code run_down(const process_options& options, const invocation& args) {
       }
     }
     std::error_code ignored;
-    if (state != "still running") std::filesystem::remove(pid_file(at.directory), ignored);
+    if (ended) std::filesystem::remove(pid_file(at.directory), ignored);
     list.push_back({{"node", at.node}, {"state", state}});
     lines.push_back({at.node, state});
   }
