@@ -12,7 +12,6 @@
 #include "contracts/rows/row.hpp"
 #include "messages/encoding/encoding.hpp"
 #include "messages/results/action_result.hpp"
-#include "messages/results/erasure.hpp"
 
 #include <algorithm>
 
@@ -242,6 +241,27 @@ bool visible_rows::is_own(change_place created) {
   return last_own_.second;
 }
 
+/// Whether the reader has created a row that the order erases.
+///
+/// An order names only the last row of its key, but also erases the deleted rows that had the
+/// key before. Their authors must see the order too, or their copies would keep the values and
+/// confirm the erasure all the same. Each sees only the order that has erased its row, and so
+/// learns nothing of what becomes of the key afterwards.
+static bool erases_own_row(const read_rights& rights, const value_map& order,
+                           const table& subject, bytes_view key) {
+  const auto is_own = [&](change_place created) {
+    return rights.is_author(created, rights.reader.actor());
+  };
+  const auto reach = decode<erasure_reach>(*find(order, "reach")->as<bytes>()).value();
+  // After an erasure, another account can create a row with the same key.
+  const auto last = reach.identity
+                        ? reach.identity
+                        : rights.origins.creation_of(subject, key, reach.before.height);
+  if (last && is_own(*last)) return true;
+  return !reach.is_earlier_key
+         && std::ranges::any_of(rights.origins.rows_erased_by(reach, subject, key), is_own);
+}
+
 bool visible_rows::concerns_reader(const value_map& row) const {
   const auto& name = table_.full_name;
   if (is_book_ && settlement::names_party(row, reader_.party)) return true;
@@ -281,13 +301,8 @@ bool visible_rows::concerns_reader(const value_map& row) const {
   if (key == nullptr) return false;
   if (rights_.may_read_all(*subject, owners_in(*subject, *key->as<bytes>()))) return true;
   if (!rights_.depends_on_author(*subject)) return false;
-  if (is_erasure)
-    if (const auto reach = decode<erasure_reach>(*find(row, "reach")->as<bytes>());
-        reach->identity)
-      return rights_.is_author(*reach->identity, reader_);
-  // After an erasure, another account can create a row with the same key.
-  const block_height height = is_erasure ? number_in(row, "height") : UINT64_MAX;
-  const auto created = rights_.origins.creation_of(*subject, *key->as<bytes>(), height);
+  if (is_erasure) return erases_own_row(rights_, row, *subject, *key->as<bytes>());
+  const auto created = rights_.origins.creation_of(*subject, *key->as<bytes>(), UINT64_MAX);
   return created && rights_.is_author(*created, reader_);
 }
 

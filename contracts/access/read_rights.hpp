@@ -17,6 +17,7 @@
 
 #include "contracts/access/principal.hpp"
 #include "contracts/model/contract_set.hpp"
+#include "messages/results/erasure.hpp"
 #include "messages/results/receipt.hpp"
 
 namespace tallymesh::contracts {
@@ -30,6 +31,10 @@ public:
   /// The change that created the row that had this key after the block at `height`.
   virtual std::optional<change_place> creation_of(const table& declared, bytes_view key,
                                                   block_height height) const = 0;
+  /// The changes that created the rows whose values under this key an order erases, without
+  /// the rows that earlier orders have erased.
+  virtual std::vector<change_place>
+  rows_erased_by(const erasure_reach& order, const table& declared, bytes_view key) const = 0;
   /// The height from which the present version of the contract is in force.
   virtual std::optional<block_height> activation_of(const std::string& contract) const = 0;
   /// Those that the rule "books" of `settlement` names, such as "service, auditor@coop".

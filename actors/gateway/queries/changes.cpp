@@ -1,7 +1,6 @@
 // The changes of a row, of a table and of an operation.
 #include "actors/gateway/backend/executed_operations.hpp"
 #include "actors/gateway/queries/queries.hpp"
-#include "contracts/execution/row_keys.hpp"
 #include "messages/results/action_result.hpp"
 #include "messages/text/json_out.hpp"
 #include "storage/ledger/ledger.hpp"
@@ -148,22 +147,6 @@ bool matches(const change_query& query, contracts::visible_rows& visible,
   return value_in(entry.change.before) != value_in(entry.change.after);
 }
 
-/// Where the history of a key goes on after a change of a row that the reader may not see. The
-/// earlier changes of that row are hidden, too, so we jump to its creation, and from there to
-/// the row that had the key before. But a row that has had other keys can have shared this one
-/// with other rows in turns. Then we go back one change at a time.
-result<change_place> place_before_row(const query_context& context,
-                                      const storage::history_entry& entry) {
-  const auto& changed = entry.change;
-  if (entry.place == changed.created) return changed.previous;
-  TALLYMESH_TRY(const auto keys,
-                context.node.ledger.tables.row(
-                    contracts::row_keys::table_name,
-                    contracts::row_keys::entry_key(*context.rules, changed.table, changed.key,
-                                                   changed.created)));
-  return keys.row ? changed.previous : changed.created;
-}
-
 /// All receipts with this id in the block at its height.
 result<std::vector<receipt>> receipts_in_block(const query_context& context,
                                                const operation_name& name) {
@@ -292,7 +275,7 @@ result<change_page> row_history(const query_context& context, const row_name& na
     }
     if (!visible.has(entry.change)) {
       TALLYMESH_TRY(next,
-                    earlier_key.empty() ? place_before_row(context, entry) : change_place());
+                    earlier_key.empty() ? context.place_before_row(entry) : change_place());
       ++skipped;
       continue;
     }

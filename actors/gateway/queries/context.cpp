@@ -7,6 +7,7 @@
 #include "contracts/execution/erased_rows.hpp"
 #include "contracts/execution/floors.hpp"
 #include "contracts/execution/members.hpp"
+#include "contracts/execution/row_keys.hpp"
 #include "contracts/json/json_in.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/base/unicode.hpp"
@@ -59,6 +60,20 @@ result<storage::stored_row> query_context::row_at(const contracts::table& declar
   TALLYMESH_TRY(auto stored, node.ledger.tables.row_at(declared.full_name, key, height));
   if (stored.row) TALLYMESH_CHECK(convert(declared, key, *stored.row, stored.last, height));
   return stored;
+}
+
+/// We jump to the creation of the row, and from there to the row that had the key before. But a
+/// row that has had other keys can have shared this one with other rows in turns. Then we go
+/// back one change at a time.
+result<change_place>
+query_context::place_before_row(const storage::history_entry& entry) const {
+  const auto& changed = entry.change;
+  if (entry.place == changed.created) return changed.previous;
+  TALLYMESH_TRY(const auto keys, node.ledger.tables.row(
+                                     contracts::row_keys::table_name,
+                                     contracts::row_keys::entry_key(
+                                         *rules, changed.table, changed.key, changed.created)));
+  return keys.row ? changed.previous : changed.created;
 }
 
 result<std::string> query_context::floor_of(const contracts::table& declared,
@@ -178,6 +193,42 @@ std::optional<change_place> query_context::creation_of(const contracts::table& d
   if (!past || past->entries.empty() || past->entries.front().place.height > height)
     return stored->created;
   return past->entries.front().change.created;
+}
+
+/// Follows the history of the key backwards, from the order to the previous one.
+std::vector<change_place> query_context::rows_erased_by(const erasure_reach& order,
+                                                        const contracts::table& declared,
+                                                        bytes_view key) const {
+  const auto& tables = node.ledger.tables;
+  const auto height = order.before.height;
+  std::vector<change_place> rows;
+  const auto collect = [&]() -> result<void> {
+    const auto& last_orders = *rules->find_table(contracts::erased_rows_table);
+    const auto id = *contracts::key_of(
+        last_orders, value_list{contracts::erased_row_id(declared.full_name, key)});
+    TALLYMESH_TRY(const auto previous, tables.row_at(last_orders.full_name, id, height - 1));
+    const auto erased_before =
+        previous.row ? contracts::place_in(contracts::stored_row(*previous.row), "before")
+                     : change_place();
+    TALLYMESH_TRY(const auto stored, tables.row_at(declared.full_name, key, height));
+    auto next = stored.last; // height 0 if the row has retired: then from the newest change
+    do {
+      TALLYMESH_TRY(const auto past, tables.history(declared.full_name, key, next, 1));
+      const auto& entry = past.entries.at(0);
+      if (entry.place < erased_before) break;
+      if (order.covers(entry.place, entry.change.created)) rows.push_back(entry.change.created);
+      next = past.next;
+      if (entry.place < order.before && !entry.change.is_retirement()) {
+        TALLYMESH_TRY(next, place_before_row(entry));
+      }
+    } while (next.height != 0);
+    return {};
+  };
+  // Blocks that were given up never return, and must not stop the reader's events for ever.
+  if (const auto done = collect();
+      !done && done.error().code != errc::not_found && done.error().reason != "given_up")
+    throw request_failure{done.error()};
+  return rows;
 }
 
 std::optional<block_height> query_context::activation_of(const std::string& contract) const {

@@ -20,8 +20,9 @@
 #include "contracts/execution/engine.hpp"
 
 namespace tallymesh::storage {
+struct history_entry;
 struct stored_row;
-}
+} // namespace tallymesh::storage
 
 namespace tallymesh::gateway {
 
@@ -70,6 +71,8 @@ public:
   /// force (contracts::row_conversion). Errors: those of table_store::row_at.
   result<storage::stored_row> row_at(const contracts::table& declared, bytes_view key,
                                      block_height height = UINT64_MAX) const;
+  /// Where the history of a key goes on for a caller that needs no more changes of this row.
+  result<change_place> place_before_row(const storage::history_entry& entry) const;
   /// The fields that the row with this identity has lost by now, as far as `row`, which is one
   /// of its stored forms, lacks them.
   result<std::vector<std::string>> anonymised_in(const contracts::table& declared,
@@ -116,6 +119,9 @@ private:
   std::optional<account_id> author_of(change_place change) const override;
   std::optional<change_place> creation_of(const contracts::table& declared, bytes_view key,
                                           block_height height) const override;
+  std::vector<change_place> rows_erased_by(const erasure_reach& order,
+                                           const contracts::table& declared,
+                                           bytes_view key) const override;
   std::optional<block_height> activation_of(const std::string& contract) const override;
   std::string book_readers() const override;
   std::shared_ptr<const contracts::contract> version_at(const std::string& name,

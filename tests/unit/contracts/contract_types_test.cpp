@@ -91,6 +91,10 @@ struct unknown_origins final : row_origins {
                                           block_height) const override {
     return {};
   }
+  std::vector<change_place> rows_erased_by(const erasure_reach&, const table&,
+                                           bytes_view) const override {
+    return {};
+  }
   std::optional<block_height> activation_of(const std::string&) const override { return {}; }
   std::string book_readers() const override { return {}; }
   std::shared_ptr<const contract> version_at(const std::string&,
