@@ -7,12 +7,23 @@
 #include "actors/gateway/routing/auditing.hpp"
 #include "contracts/builtin/audit.hpp"
 #include "messages/base/ascii.hpp"
+#include "messages/results/receipt.hpp"
 
 namespace tallymesh::gateway {
 
 namespace {
 
 using audience = access_rule::audience;
+
+/// `tally sync` empties its mirrors if its account is barred, but not if a recovery has lost
+/// the account. So that has a code of its own. `mesh` must not be newer than `sender`, or an
+/// account that has just been added again would count as barred.
+error barred_error(const principal& sender, const contracts::mesh_facts& mesh) {
+  const auto home = mesh.index_of(sender.party);
+  const bool exists = home && mesh.find_account(*home, sender.name) != nullptr;
+  return {errc::forbidden, sender.barred,
+          exists ? "" : std::string(to_string(outcome::unknown_account))};
+}
 
 response refusal_at(const route* found, const error& failure, const url_parameters& parameters,
                     const request& refused, const principal* sender) {
@@ -147,7 +158,9 @@ screened dispatcher::decide(const request& head, route_match& match,
       return {.unknown_body_bytes = max_body_bytes};
     token = found->protocol.find_token(head);
   }
-  const bool is_bootstrapping = api_.node.is_bootstrapping(); // before the account is looked up
+  // Both are read before the account is looked up.
+  const bool is_bootstrapping = api_.node.is_bootstrapping();
+  const auto rules = api_.node.rules();
   // The token is checked first, so that others do not even learn which paths exist.
   auto sender = token.empty() ? certified(head, found) : api_.node.authenticate(token);
   if (!sender) {
@@ -156,7 +169,7 @@ screened dispatcher::decide(const request& head, route_match& match,
   }
   const bool is_session = token.starts_with(sessions_->prefix);
   trail->identify(sender->full_name(), is_session ? "console" : "");
-  auto allowed = check_sender(*sender, found, is_bootstrapping);
+  auto allowed = check_sender(*sender, found, rules->mesh(), is_bootstrapping);
   if (allowed) allowed = count_administration(*sender, found);
   if (!allowed) {
     trail->fail(allowed.error());
@@ -181,6 +194,7 @@ screened dispatcher::decide(const request& head, route_match& match,
 screened dispatcher::decide_for_job(const job_ticket* job, route_match& match,
                                     const audit_trail_ptr& trail) {
   const bool is_bootstrapping = api_.node.is_bootstrapping();
+  const auto rules = api_.node.rules();
   // Its rights end with the session that has started it.
   auto sender = job ? api_.node.authenticate(job->token) : std::nullopt;
   if (!sender)
@@ -189,7 +203,8 @@ screened dispatcher::decide_for_job(const job_ticket* job, route_match& match,
   if (!match.found) return refuse_url(match);
   if (!console::is_open_to_job(*match.found, job->kind.writes))
     return {problem(make_error(errc::forbidden, "a job cannot do this"))};
-  if (const auto allowed = check_sender(*sender, match.found, is_bootstrapping); !allowed)
+  if (const auto allowed = check_sender(*sender, match.found, rules->mesh(), is_bootstrapping);
+      !allowed)
     return {problem(allowed.error())};
   call accepted{std::move(*match.parameters),
                 api_,
@@ -208,9 +223,10 @@ std::optional<principal> dispatcher::certified(const request& head, const route*
 }
 
 result<void> dispatcher::check_sender(const principal& sender, const route* found,
+                                      const contracts::mesh_facts& mesh,
                                       bool is_bootstrapping) const {
   const auto& node = api_.node;
-  if (node.lane >= node.rules()->mesh().parties.size()
+  if (node.lane >= mesh.parties.size()
       || (is_bootstrapping
           && (!found || !found->access.is_diagnostic || !sender.barred.empty())))
     return error{errc::unavailable,
@@ -218,7 +234,7 @@ result<void> dispatcher::check_sender(const principal& sender, const route* foun
                      + std::to_string(node.status().height)
                      + "); try again later, or use another node",
                  catching_up};
-  if (!sender.barred.empty()) return make_error(errc::forbidden, sender.barred);
+  if (!sender.barred.empty()) return barred_error(sender, mesh);
   if (!found) return {};
   TALLYMESH_CHECK(check_audience(node, found->access, sender));
   if (!found->access.needs) return {};

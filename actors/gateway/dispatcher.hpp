@@ -43,7 +43,7 @@ private:
                           const audit_trail_ptr& trail);
   std::optional<principal> certified(const request& head, const route* found) const;
   result<void> check_sender(const principal& sender, const route* found,
-                            bool is_bootstrapping) const;
+                            const contracts::mesh_facts& mesh, bool is_bootstrapping) const;
   result<void> count_administration(const principal& sender, const route* found);
   screened refuse_unknown(const route_match& match, const request& head);
   screened accept(const route& found, call accepted);

@@ -340,6 +340,23 @@ the_only_value_column_of_a_mirror_may_change_its_type() {
   db_gives 'select counter from marks' 1.5
 }
 
+scenario a_mirror_stays_if_a_recovery_loses_its_account sqlite
+a_mirror_stays_if_a_recovery_loses_its_account() {
+  down && cp -a "$mesh/hq/data" earlier && up
+  expect 0 "$tally" account add late --scope "$all_scopes" --role clerk --save
+  expect 0 "$tally" sync init sync.toml --db "$(sqlite_target)" --as late --mirror trade.marks=marks
+  put marks '{"id":"lost","counter":1}'
+  once
+  down && rm -r "$mesh/hq/data" && mv earlier "$mesh/hq/data"
+  expect 0 "$tally" node recover prepare
+  expect 0 "$tally" node recover accept "$mesh/hq/hq.statement" --yes
+  up
+  once 2
+  db_gives 'select id from marks' lost
+  err_has unknown_account
+  rm sync.toml
+}
+
 scenario a_recovery_loses_no_local_change
 a_recovery_loses_no_local_change() {
   create_orders

@@ -85,7 +85,7 @@ public:
         && is_absent_or_forbidden(self.error())
         // A removed account is an exception. Only a recovery removes one, and the mirrors can
         // then be the last copy.
-        && !self.error().context.ends_with("no such account")) {
+        && self.error().reason != "unknown_account") {
       TALLYMESH_TRY(const bool has_emptied, empty_mirrors(local_.ours()));
       if (has_emptied) log_line("emptied the mirrors, because the account may no longer read");
     }
