@@ -118,7 +118,8 @@ private:
     if (code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) return; // the one before it says why
     opened.is_refused_ = code == RD_KAFKA_RESP_ERR__AUTHENTICATION;
     const std::string_view text = reason;
-    opened.last_error_ = text.substr(0, text.rfind(" (after ")); // a duration
+    // The library gives only a text. It ends with a duration, which differs each time.
+    opened.last_error_ = text.substr(0, text.rfind(" (after "));
   }
 
   std::string brokers_, last_error_;

@@ -42,9 +42,12 @@ constexpr auto names_of(inbox_status) {
 
 /// What a delete may do: `many` lets it pass the brake, and `cascade` also lets it change the
 /// rows that refer to its row. Only a person gives `cascade`. A row_kind::open_transaction has
-/// `many` if some of its parts were applied without its end (R2.7).
-enum class consent { none, many, cascade };
-constexpr auto names_of(consent) { return std::array{"none", "many", "cascade"}; }
+/// `many` if some of its parts were applied without its end (R2.7). `failed_cascade` allows
+/// the same as `many`, and says that row_change::problem is what has stopped the cascade.
+enum class consent { none, many, cascade, failed_cascade };
+constexpr auto names_of(consent) {
+  return std::array{"none", "many", "cascade", "failed_cascade"};
+}
 
 enum class row_kind {
   local,

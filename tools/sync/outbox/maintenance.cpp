@@ -157,7 +157,7 @@ std::vector<std::string> bypassed_tables(const sync_state& state, const plan& pl
 result<void> note_fingerprints(local_database& local, const plan& planned) {
   TALLYMESH_TRY(const auto state, local.state());
   for (const auto& name : bypassed_tables(state, planned)) {
-    TALLYMESH_CHECK(local.suspect(name, bypass_cause));
+    TALLYMESH_CHECK(local.suspect(name, bypass_suspicion));
   }
   for (const auto& binding : planned.tables) {
     const auto& name = binding.settings.local;

@@ -32,7 +32,10 @@ result<void> note_fingerprints(local_database& local, const plan& planned);
 result<void> remove_old_entries(local_database& local, const plan& planned, std::uint64_t days,
                                 std::uint64_t settled_height);
 
-inline const std::string bypass_cause = "its triggers, columns or storage have changed";
+/// Other suspicions are stored as texts for people. This one is a code, because the comparison
+/// must recognise it (L5).
+inline const std::string bypass_suspicion = "capture_bypassed";
+
 /// Only the copies for undo.
 result<void> remove_old_copies(local_database& local, std::uint64_t days);
 

@@ -87,7 +87,7 @@ result<comparison> compare_and_record(const table_binding& binding, const plan& 
   const auto record = [&]() -> result<void> {
     // L5: with one writer, the database is right.
     if (binding.sends_by_log && has_snapshots(planned) && !binding.rules.is_keyless
-        && ended.differences > 0 && before.comparing == bypass_cause)
+        && ended.differences > 0 && before.comparing == bypass_suspicion)
       TALLYMESH_CHECK(local.change_table(name, table_events::repair_needed{}));
     // R4.9: an erased row can be among those that a person accepts, or has accepted before.
     if (options.accepts

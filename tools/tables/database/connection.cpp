@@ -89,10 +89,7 @@ static std::string one_line(std::string_view message) {
   return line;
 }
 
-error connection_failed(std::string_view message) {
-  // In the words of PostgreSQL and of MariaDB.
-  const bool lacks_password = message.find("no password supplied") != message.npos
-                              || message.find("using password: NO") != message.npos;
+error connection_failed(std::string_view message, bool lacks_password) {
   return make_error(errc::unavailable,
                     "cannot open the database: " + one_line(message)
                         + (lacks_password

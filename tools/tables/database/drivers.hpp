@@ -40,7 +40,7 @@ using handle = std::unique_ptr<T, releaser<release>>;
 bool begins_like_select(std::string_view sql);
 
 /// `message`: of the client library.
-error connection_failed(std::string_view message);
+error connection_failed(std::string_view message, bool lacks_password = false);
 error query_failed(std::string_view message);
 /// Of a session, by the class of its SQLSTATE.
 error statement_failed(std::string_view sql_state, std::string_view message);

@@ -402,7 +402,9 @@ result<handle<MYSQL, mysql_close>> mariadb_link(std::string_view settings,
           == nullptr
       || mysql_set_character_set(session.get(), "utf8mb4")
              != 0) // a server can ignore the option
-    return connection_failed(mysql_error(session.get()));
+    return connection_failed(mysql_error(session.get()),
+                             password.empty()
+                                 && mysql_errno(session.get()) == ER_ACCESS_DENIED_ERROR);
   // The library switches keepalives on, but they would begin after hours. A Unix socket refuses
   // these options, and needs none.
   for (const auto& [option, amount] :

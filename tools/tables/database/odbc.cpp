@@ -46,6 +46,12 @@ bool odbc_matches(const std::string& text, const char* pattern) {
   return std::regex_search(text, std::regex(pattern, std::regex::icase));
 }
 
+/// ODBC has no code for a missing password, so we look for the words of PostgreSQL and MariaDB.
+error odbc_connection_failed(const std::string& message) {
+  return connection_failed(message,
+                           odbc_matches(message, "no password supplied|using password: NO"));
+}
+
 class odbc final : public connection {
 public:
   result<void> open(const std::string& settings) {
@@ -64,7 +70,7 @@ public:
             session, SQL_ATTR_AUTOCOMMIT, reinterpret_cast<SQLPOINTER>(SQL_AUTOCOMMIT_OFF), 0))
         || !SQL_SUCCEEDED(
             SQLGetInfo(session, SQL_DBMS_NAME, product.data(), product.size(), nullptr)))
-      return connection_failed(odbc_message(SQL_HANDLE_DBC, session));
+      return odbc_connection_failed(odbc_message(SQL_HANDLE_DBC, session));
     product_ = product.data();
     return {};
   }

@@ -416,7 +416,8 @@ result<handle<PGconn, PQfinish>> pg_link(std::string_view settings, const std::s
                                 nullptr};
   handle<PGconn, PQfinish> session(PQconnectdbParams(keys, values, 1));
   if (PQstatus(session.get()) != CONNECTION_OK)
-    return connection_failed(PQerrorMessage(session.get()));
+    return connection_failed(PQerrorMessage(session.get()),
+                             PQconnectionNeedsPassword(session.get()) != 0);
   return session;
 }
 

@@ -60,6 +60,7 @@ static std::map<std::string, std::string> unverified_tables(const sync_state& st
                                                             const plan* planned) {
   std::map<std::string, std::string> reasons;
   const std::string not_compared = ", and it is not compared yet";
+  const std::string bypass_cause = "its triggers, columns or storage have changed";
   for (const auto& [name, table] : state.tables) {
     const auto& verified = table.verified;
     const auto& cause = verified.suspicion.empty() ? verified.comparing : verified.suspicion;
@@ -67,7 +68,7 @@ static std::map<std::string, std::string> unverified_tables(const sync_state& st
       reasons[name] =
           grouped(verified.differences) + " of its rows differed in the last comparison";
     else if (!cause.empty())
-      reasons[name] = cause + not_compared;
+      reasons[name] = (cause == bypass_suspicion ? bypass_cause : cause) + not_compared;
     if (table.sending == sending_phase::repairing)
       reasons[name] = "the log may lack changes of it, and it is not repaired yet";
   }

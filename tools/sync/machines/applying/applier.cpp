@@ -49,15 +49,19 @@ bool is_same_in_inbox(const row_change& left, const row_change& right) {
   return stored(left) == stored(right);
 }
 
+/// After a large group was tried again, the inbox can have the consent without the problem.
+bool has_failed_cascade(const row_change& change) {
+  return change.confirmed == consent::failed_cascade && !change.problem.empty();
+}
+
 /// A delete waits because other rows refer to its row. A person confirms the cascade, and only
 /// that attempt finds out what stops it. The consent then ends (see `hold`), and the next
-/// automatic retry would replace this reason by the first, vague one. So the reason of a
-/// confirmed attempt is marked, and later attempts keep it.
+/// automatic retry would replace this reason by the first, vague one. So later attempts
+/// keep the reason of the confirmed one.
 violation cause_of_wait(const row_change& change, violation found) {
-  const std::string failed = "the last retry has failed: ";
   if (change.confirmed == consent::cascade) {
-    found.problem.insert(0, failed);
-  } else if (change.problem.starts_with(failed)) {
+    found.problem.insert(0, "the last retry has failed: ");
+  } else if (has_failed_cascade(change)) {
     found.problem = change.problem.substr(0, change.problem.find(erased_note));
     found.cause =
         change.is_beyond_retry ? violation::kind::beyond_retry : violation::kind::referenced;
@@ -994,7 +998,10 @@ void applier::hold(task& row, inbox_status status, std::string problem) {
   row.held = status;
   // A person has agreed to lose the rows that depended on it then, not those that come later.
   if (status == inbox_status::referenced && row.change.confirmed == consent::cascade)
-    row.change.confirmed = consent::many;
+    row.change.confirmed = consent::failed_cascade;
+  else if (row.change.confirmed == consent::failed_cascade
+           && !(status == inbox_status::referenced && has_failed_cascade(row.change)))
+    row.change.confirmed = consent::many; // another problem replaces that of the cascade
   row.change.problem = std::move(problem);
   row.change.is_emptied = row.change.is_beyond_retry = false;
   row.write.reset();
@@ -1055,6 +1062,8 @@ void applier::store_held(task& row, commit& done) {
     change.status = stored->status;
     change.problem = stored->problem;
     change.is_beyond_retry = stored->is_beyond_retry;
+    if (has_failed_cascade(*stored) && change.confirmed == consent::many)
+      change.confirmed = consent::failed_cascade;
   }
   if (row.of_last_step && change.status == inbox_status::behind) {
     change.status = status_for(*row.of_last_step);
