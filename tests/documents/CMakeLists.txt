@@ -19,6 +19,6 @@ foreach(example ${examples})
   cmake_path(GET example PARENT_PATH name)
   guide_test(${name} configs/examples/${example})
 endforeach()
-add_test(NAME documents_advice COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/advice_test.py)
+add_test(NAME documents_advice COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/advice_test.py $<TARGET_FILE_DIR:list_codes>)
 set_tests_properties(documents_advice PROPERTIES LABELS documents TIMEOUT ${timeout_s})
 extended(documents_tutorial) # it has a client in Java

@@ -35,6 +35,11 @@ add_executable(cut_power cut_power.cpp)
 tallymesh_target(cut_power)
 target_link_libraries(cut_power PRIVATE tallymesh_faults_power_loss)
 
+add_executable(list_codes list_codes.cpp)
+tallymesh_target(list_codes)
+target_link_libraries(list_codes PRIVATE tallymesh_health tallymesh_tables)
+add_dependencies(extended_tests list_codes)
+
 add_executable(mock_kafka kafka/mock_kafka.cpp)
 tallymesh_target(mock_kafka)
 target_link_libraries(mock_kafka PRIVATE PkgConfig::rdkafka)

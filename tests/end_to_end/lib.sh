@@ -68,8 +68,16 @@ expect() {
 # out_has TEXT..., err_has TEXT...: the output of the last `expect` contains all texts.
 out_has() { file_has "$scratch/out" "$@"; }
 err_has() { file_has "$scratch/err" "$@"; }
-# error_says TEXT...: the test then follows this advice. tests/documents/advice_test.py looks for these calls.
-error_says() { err_has "$@"; }
+# out_advises CODE TEXT..., err_advises CODE TEXT...: the same for advice of `tally sync` whose code the output does not show.
+# The test then follows it. tests/documents/advice_test.py looks for these calls.
+out_advises() { out_has "${@:2}"; }
+err_advises() { err_has "${@:2}"; }
+# out_has_monitored_metrics PREFIX: the output has all metrics with this prefix that our alerts and dashboard use.
+out_has_monitored_metrics() {
+  local names name
+  names=$(grep -ohE "tallymesh_$1_\w+" "$helpers"/../../configs/monitoring/{alerts.yml,dashboard.json}) || fail "no metric of $1 is used"
+  for name in $names; do out_has "# TYPE $name "; done
+}
 out_lacks() {
   local text
   for text in "$@"; do

@@ -22,6 +22,7 @@ endfunction()
 
 sanitized_mesh(mixed tests/end_to_end/mixed 600) # operations
 
+add_dependencies(tally list_codes) # the scenarios run it, and tools/test always builds tally
 # sanitized_sync(NAME DATABASE [SCENARIO])
 function(sanitized_sync name)
   set(folder ${CMAKE_SOURCE_DIR}/tests/end_to_end/sync)

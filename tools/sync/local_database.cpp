@@ -15,15 +15,16 @@ static result<void> check_format(std::uint64_t format) {
                       "the tables tally_* of this database have the unknown format "
                           + std::to_string(format));
   if (format <= first_service_format + service_format_changes().size()) return {};
-  return make_error(errc::bad_config, "a later release than " + this_release().name
-                                          + " has converted the tables tally_* of this "
-                                            "database; install that release again");
+  return advised_error(errc::bad_config, advice::later_release,
+                       "a later release than " + this_release().name
+                           + " has converted the tables tally_* of this "
+                             "database; install that release again");
 }
 
 result<local_database> local_database::open(const settings& file) {
   if (file.files || file.writes_kafka())
-    return make_error(
-        errc::bad_config,
+    return advised_error(
+        errc::bad_config, advice::no_database,
         file.path
             + " names no database; for files and topics, use check, run, status or remove");
   TALLYMESH_TRY(const auto password, database::password_in(file.password_file));
@@ -55,9 +56,9 @@ result<void> local_database::keep_state_apart(const settings& file, bool creates
   auto session =
       database::open_session("sqlite3://" + (is_missing && !creates ? ":memory:" : path), "");
   if (!session)
-    return make_error(errc::bad_config,
-                      session.error().context
-                          + "; `state_file` in [database] can name another place");
+    return advised_error(errc::bad_config, advice::unusable_state_file,
+                         session.error().context
+                             + "; `state_file` in [database] can name another place");
   if (is_missing && creates) give_to_owner_of_folder(path);
   TALLYMESH_TRY(auto opened, open(std::move(*session)));
   state_file_ = std::make_unique<local_database>(std::move(opened));
@@ -199,10 +200,10 @@ result<sync_state> local_database::state() {
     TALLYMESH_TRY(const auto table, describe_ours("tally_state"));
     if (table.columns.empty()) return sync_state();
     if (table.is_foreign) // R5.1: its owner could make us run anything
-      return make_error(errc::bad_config,
-                        table.sql_name.text()
-                            + " belongs to another user; connect as that user, or give "
-                              "this one a schema of its own");
+      return advised_error(errc::bad_config, advice::state_of_other_user,
+                           table.sql_name.text()
+                               + " belongs to another user; connect as that user, or give "
+                                 "this one a schema of its own");
     has_state_ = true;
   }
   TALLYMESH_TRY(const auto values, select("read_state"));

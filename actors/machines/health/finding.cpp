@@ -1,5 +1,6 @@
 #include "actors/machines/health/finding.hpp"
 
+#include "actors/machines/health/wordings.hpp"
 #include "messages/base/result.hpp"
 #include "messages/text/duration.hpp"
 
@@ -8,10 +9,6 @@
 namespace tallymesh::health {
 
 namespace {
-
-struct wording {
-  std::string_view code, summary, advice = {};
-};
 
 constexpr std::string_view start_it =
     "check that it is running (`tally up` starts it), then check the network to it";
@@ -27,8 +24,7 @@ constexpr std::string_view ask_sync = "run `tally sync status FILE` with its fil
 constexpr std::string_view repeat_it =
     "correct the data, and repeat `tally reconcile` with the same `--record`";
 
-constexpr wording wordings[] = {
-    // A node can find these by itself, so the console has texts for them.
+constexpr wording of_node[] = {
     {"disconnected", "is not connected", start_it},
     {"silent", "is connected, but has not taken part for {for_ms}",
      "run `why` on that node; it may have halted"},
@@ -179,7 +175,9 @@ constexpr wording wordings[] = {
      "if the number does not fall, check its disk and network"},
     {"catching_up", "is {blocks} blocks behind and is catching up"},
     {"waiting", "view {view}, leader {leader}: waiting for {reason}"},
-    // Only the shell finds these: it asks all nodes, and examines their processes.
+};
+
+constexpr wording of_shell[] = {
     {"process_stopped", "its process is stopped (SIGSTOP)",
      "continue it with `kill -CONT PID`; the PID is in tallyd.pid"},
     {"disk_failed", "stopped because its disk is full or failed: {reason}",
@@ -215,6 +213,15 @@ constexpr wording wordings[] = {
     {"not_compared", "{reason}"},
 };
 
+const wording* wording_of(std::string_view code) {
+  const wording* found = nullptr;
+  for (const auto all : {node_wordings(), shell_wordings()})
+    for (const auto& words : all)
+      if (words.code == code) found = &words;
+  TALLYMESH_INVARIANT(found != nullptr);
+  return found;
+}
+
 std::string in_english(std::string_view name, const value& parameter) {
   if (name == "for_ms")
     return text::duration_text(std::chrono::milliseconds(*parameter.as<std::int64_t>()));
@@ -240,14 +247,16 @@ std::string filled(std::string_view pattern, const finding::parameter_list& with
 
 } // namespace
 
+std::span<const wording> node_wordings() { return of_node; }
+std::span<const wording> shell_wordings() { return of_shell; }
+
 std::string_view to_string(weight severity) {
   return severity == weight::stops ? "stops" : severity == weight::harms ? "harms" : "note";
 }
 
 finding make_finding(weight severity, std::string node, std::string_view code,
                      finding::parameter_list with) {
-  const auto* words = std::ranges::find(wordings, code, &wording::code);
-  TALLYMESH_INVARIANT(words != std::end(wordings));
+  const auto* words = wording_of(code);
   auto summary = filled(words->summary, with), advice = filled(words->advice, with);
   return {severity,        std::move(node),    words->code,
           std::move(with), std::move(summary), std::move(advice)};

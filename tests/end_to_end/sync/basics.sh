@@ -381,11 +381,11 @@ a_recovery_loses_no_local_change() {
   db_gives 'select id from marks' lost
   on 1 status
   out_has 'last copy' 'discard sync.toml --lost'
-  take_advice 1 'lists the rows that differ from the chain'
+  take_advice 1 list_lost_rows
   out_has only_local
   on 2 discard --lost < /dev/null
   on 1 status
-  take_advice 0 'loads the mirrors from the chain' --yes
+  take_advice 0 discard_lost_rows --yes
   once
   db_gives 'select id from marks' new
   chain_has orders 'map([.id, .amount]) == [["kept", "2.00"], ["lost", "2.00"]]'
@@ -431,6 +431,7 @@ late_commits_and_frozen_contracts_wait() {
   reported '.[1] | .entries[0].row.phone == "SECRET"' admin || fail "no values in the report: $(cat "$scratch/out")"
   reported '.[1] | .state == "failing" and (tostring | test("SECRET") | not)' boss || fail "a report leaks: $(cat "$scratch/out")"
   get /metrics admin
+  out_has_monitored_metrics sync
   out_has 'tallymesh_sync_refused{name="sync",account="erp@hq"} 1'
   stop
 }
@@ -480,7 +481,7 @@ a_view_in_the_way_stops_only_its_mirror() {
   change_contract propose two.lua
   once 2
   err_has 'a view keeps its column age'
-  status_says 'drop the view, and create it again afterwards'
+  status_advises mirror_in_view 'drop the view, and create it again afterwards'
   start
   put marks '{"id":"m","counter":1}'
   soon db_is 'select count(*) from marks' 1

@@ -40,6 +40,7 @@ a_promoted_copy_takes_the_place_of_the_original() {
   make_a_test_copy
   file=copy.toml on 2 promote
   file=copy.toml sends_nothing 2
+  file=copy.toml status_advises database_is_copy 'tally sync promote'
   file=copy.toml on 0 promote --yes
   put items '{"id":2,"name":"theirs"}'
   file=copy.toml once

@@ -28,7 +28,7 @@ swapped_columns_wait() {
   db 'insert into orders values (1)'
   soon chain_is_app orders 1
   soon grep -q 'waits for `tally sync accept' sync.log
-  status_says 'customers: ' 'so it waits for'
+  status_advises doubted_columns 'customers: ' 'so it waits for'
   on 2 accept
   err_has 'add --yes'
   on 0 accept --except customers.phone --yes
@@ -493,7 +493,7 @@ a_lost_right_stops_only_its_table() {
   put parts '{"id":2}'
   on 2 run --once
   db_gives 'select id from parts' 2
-  status_says 'the user of the database has lost a right'
+  status_advises lost_grant 'the user of the database has lost a right'
   on 0 check --sql
   as_administrator postgresql_script < "$scratch/out"
   once
@@ -527,7 +527,7 @@ a_generated_column_does_not_stop_the_application() {
   [ "$(db 'show server_version_num')" -ge 180000 ] || return 0
   db 'alter table items add half int generated always as (price / 2) virtual'
   on 2 run --once
-  status_says 'it has REPLICA IDENTITY FULL and a virtual generated column'
+  status_advises virtual_identity 'it has REPLICA IDENTITY FULL and a virtual generated column'
   db 'update items set price = 3; alter table items replica identity default'
   once
   app_gives 'select price from items' 3

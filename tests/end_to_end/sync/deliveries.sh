@@ -64,7 +64,7 @@ rows_that_were_applied_earlier_are_acknowledged_once() {
   only_open "$(echo {1..450})"
 
   acknowledge_deliveries
-  status_says 'deliveries are not acknowledged' 'lacks the scope write:app'
+  status_advises unacknowledged_deliveries 'deliveries are not acknowledged' 'lacks the scope write:app'
   take_grant
   once
   only_open ''
@@ -92,7 +92,7 @@ a_value_that_is_not_decrypted_is_not_acknowledged() {
   start
   soon open_are 1
   db_gives 'select id from calls order by id' 1 2
-  status_says 'deliveries are not acknowledged' 'lacks the scope decrypt:app'
+  status_advises unacknowledged_deliveries 'deliveries are not acknowledged' 'lacks the scope decrypt:app'
   take_grant
   soon open_are ''
   stop

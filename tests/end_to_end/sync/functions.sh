@@ -124,11 +124,13 @@ stop() { kill "$sync_pid" && wait "$sync_pid"; }
 state_is() { { "$tally" sync status sync.toml -o json || true; } | json_satisfies "$1"; }
 first_stuck() { db "select min(number) from tally_outbox where status in ('refused', 'conflict') and reason <> 'transaction'"; }
 
-# take_advice CODE EFFECT [ARGUMENT...]: runs the command that the last screen has printed with this comment; see run_printed.
-# tests/documents/advice_test.py looks for these calls.
+# take_advice EXIT_CODE CODE [ARGUMENT...]: runs the command with this code of advice, which the last screen must have printed;
+# see run_printed. tests/documents/advice_test.py looks for these calls.
 take_advice() {
-  local line
-  line=$(grep -m 1 -e "^  tally .*# $2\$" "$scratch/out") || fail "nothing is advised with '$2' in: $(cat "$scratch/out")"
+  local effect line
+  effect=$("${tally%/*}/list_codes" | sed -n "s/^sync_command\t$2\t//p")
+  [ -n "$effect" ] || fail "no command has the code $2"
+  line=$(grep -m 1 -e "^  tally .*# $effect\$" "$scratch/out") || fail "$2 is not advised in: $(cat "$scratch/out")"
   line=${line%%#*}
   run_printed "$1" "${line#  tally }" "${@:3}"
 }
@@ -139,9 +141,12 @@ take_advice_in() {
   run_printed "$2" "${BASH_REMATCH[1]}" "${@:4}"
 }
 
-# status_says TEXT...: of a failed precondition. The scenario then follows its advice, and sees it end.
-# tests/documents/advice_test.py looks for these calls.
 status_says() { on 1 status && out_has "$@"; }
+# status_advises CODE TEXT..., check_advises CODE: of a failed precondition. The scenario then follows its advice, and sees it end.
+# tests/documents/advice_test.py looks for these calls.
+status_advises() { fails_precondition status "$1" && status_says "${@:2}"; }
+check_advises() { fails_precondition check "$1"; }
+fails_precondition() { on 1 "$1" -o json && out_satisfies "any(.failed_preconditions[]; .code == \"$2\")"; }
 
 # set_in_file KEY VALUE: wherever the file has this key.
 set_in_file() {

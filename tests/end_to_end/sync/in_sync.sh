@@ -176,7 +176,7 @@ a_table_that_is_not_loaded_yet_is_reported() {
   on 0 status
   lines '[[table]]' 'chain = "trade.parts"' 'local = "parts"' 'direction = "capture"' 'columns = ["id"]' >> sync.toml
   on 1 status
-  take_advice 0 'does that' --once
+  take_advice 0 finish_load --once
   on 0 status
 }
 
@@ -189,8 +189,8 @@ why_and_the_metrics_show_a_difference() {
   soon has_unverified_tables 1
   why_at=hq advised sync_differs
   run_advised 1 sync_differs 'sync status' sync.toml
-  take_advice 1 'lists the differences'
-  take_advice 0 'leave both as they are'
+  take_advice 1 list_differences
+  take_advice 0 accept_differences
   soon has_unverified_tables 0
   why_at=hq ended sync_differs
   stop
@@ -385,7 +385,7 @@ a_corrected_row_frees_its_transaction() {
   once 1
   transfer 4 5 1 'update orders set amount = 10;'
   on 1 status
-  take_advice 0 'the application has corrected the row' "$(first_stuck)"
+  take_advice 0 retry_corrected "$(first_stuck)"
   once
   both_give 'select balance from accounts order by id' 70 125 105 99 101
   both_give 'select id from orders where amount = 10' large

@@ -304,7 +304,7 @@ changes_in_the_topic_of_a_partition_are_reported() {
   once 1
   on 1 status
   out_has publish.via.partition.root=true
-  take_advice 0 'stops this report'
+  take_advice 0 end_suspicion
   once
 }
 
@@ -349,39 +349,41 @@ the_advice_ends_failed_preconditions_of_topics() {
   change_contract propose shop.lua
 
   with_column "$(typed_column raw string '' BLOB)"
-  status_says 'set binary.handling.mode=bytes'
-  status_says 'Or do not share it'
+  status_advises bytes_as_text 'set binary.handling.mode=bytes' 'Or do not share it'
+  connector_is_corrected
+  with_column "$(typed_column clock string io.debezium.time.ZonedTime TIMETZ)"
+  status_advises unshareable_column 'Or do not share it'
   connector_is_corrected
   with_column "$(typed_column price double '' DECIMAL)"
-  status_says 'set decimal.handling.mode=precise'
+  status_advises rounded_decimals 'set decimal.handling.mode=precise'
   connector_is_corrected
   with_column "$(typed_column span int64 io.debezium.time.MicroDuration INTERVAL)"
-  status_says 'set interval.handling.mode=string'
+  status_advises inexact_intervals 'set interval.handling.mode=string'
   connector_is_corrected
   with_column "$(typed_column clock int32 org.apache.kafka.connect.data.Time TIME)"
-  status_says 'remove time.precision.mode'
+  status_advises rounded_times 'remove time.precision.mode'
   connector_is_corrected
 
   binlog_position=$((binlog_position + 10))
   event u 1 "$(named wrong)" | sed 's/^[^\t]*//' | produce erp.main.items 1
-  status_says "name a key in the connector's message.key.columns"
+  status_advises keyless_partitions "name a key in the connector's message.key.columns"
   connector_is_corrected
   once 1
   out_satisfies '.refused == 0 and (.unverified.items | contains("events lack its column"))'
   on 1 status
-  take_advice 0 'stops this report'
+  take_advice 0 end_suspicion
   once
   items_are "1|at$((binlog_position - 10))"
 
   overwrite_position erp
   emit u 1 "$(named later)"
   once 2
-  error_says 'give it another name'
+  err_advises foreign_topic_position 'give it another name'
   take_advice_in err 0 remove sync.toml
   set_in_file name '"other"'
   once 1 # the topic is read again, with the events that lack a column
   on 1 status
-  take_advice 0 'stops this report'
+  take_advice 0 end_suspicion
   once
   items_are '1|later'
 }
@@ -409,15 +411,15 @@ the_advice_ends_other_encodings() {
 
   table=plain
   first_record '{"after":{"id":1},"op":"c"}'
-  status_says 'let the producer write JSON with schemas'
+  status_advises record_encoding 'let the producer write JSON with schemas'
   record_is_corrected
   table=flat
   first_record '{"schema":{"type":"struct"},"payload":{"id":1}}'
-  status_says 'remove transformations such as ExtractNewRecordState'
+  status_advises no_change_events 'remove transformations such as ExtractNewRecordState'
   record_is_corrected
   table=unordered
   first_record "$(event c 1 | sed 's/.*\t//; s/,"file":.*"row":0//')"
-  status_says 'Their source needs'
+  status_advises events_without_position 'Their source needs'
   record_is_corrected
 }
 
@@ -443,7 +445,7 @@ a_table_waits_until_its_placeholder_is_known() {
   once
   emit u 1 "$(named renamed '(same)')"
   once 2
-  status_says 'Copy its unavailable.value.placeholder to [kafka]'
+  status_advises unknown_placeholder 'Copy its unavailable.value.placeholder to [kafka]'
   sed -i '/^\[kafka\]/a placeholder = "(same)"' sync.toml
   once_any
   chain_gives 'select name, length(note) from shop.items' 'renamed|3000'
@@ -458,7 +460,7 @@ without_a_snapshot_each_short_text_can_be_a_placeholder() {
   out_has 'placeholder is __debezium_unavailable_value' 'under [kafka] in sync.toml'
   change_contract propose shop.lua
   once 2
-  status_says 'Copy its unavailable.value.placeholder to [kafka]'
+  status_advises unknown_placeholder 'Copy its unavailable.value.placeholder to [kafka]'
   chain_gives 'select count(*) from shop.items' 0
 }
 
@@ -705,7 +707,7 @@ a_bad_event_holds_only_its_transaction() {
   on 2 verify
   err_has connection
   on 1 status
-  take_advice 0 'stops this report'
+  take_advice 0 end_suspicion
   once
 }
 
@@ -801,7 +803,8 @@ a_comparison_ends_an_erasure_whose_delete_has_no_event() {
   on 1 verify
   err_has 'items still has 1 row that is erased'
   once 1
-  status_says 'if that is done, run'
+  on 1 status
+  out_advises erasure_without_event 'if that is done, run'
   db 'delete from items where id = 1'
   on 0 verify
   once
@@ -972,7 +975,7 @@ another_cluster_needs_a_promotion() {
   set_in_file brokers "\"$brokers\""
   emit u 1 "$(named test)"
   on 2 run --once
-  err_has promote
+  err_advises other_cluster promote
   items_are '1|row1'
   on 0 promote --yes
   once 1
@@ -993,7 +996,7 @@ topics_follow_the_chain() {
   publish trade.orders
   out_has 'until it compacts'
   on 2 verify
-  error_says 'for files and topics, use check'
+  err_advises no_database 'for files and topics, use check'
   on 0 check
   once
   put orders "$(new_order a -1.28)" "$(new_order c 3)"
@@ -1043,7 +1046,7 @@ lost_blocks_wait_for_a_person() {
   up
   put items '{"id":3}'
   on 2 run --once
-  err_has 'last copy' --lost
+  err_advises topics_with_lost_rows 'last copy' --lost
   on 0 discard --lost --yes
   once
   read_topic mesh.items

@@ -58,8 +58,7 @@ the_triggers_are_removed_before_the_log_is_read() {
   change_contract propose app.lua
   once
   sed -i '/^capture = /d; /^\[database\]/a capture = "log"' sync.toml
-  on 1 status
-  out_has 'still has triggers' 'capture = "triggers"'
+  status_advises capture_triggers 'still has triggers' 'capture = "triggers"'
   set_in_file capture '"triggers"'
   take_advice_in out 0 remove sync.toml
   set_in_file capture '"log"'
@@ -530,7 +529,7 @@ a_restored_log_waits_for_a_person() {
   db "create table other as select generate_series(1, 10000); drop table other; insert into items values (3, 'c', 1, 0)"
   on 2 run --once
   err_has 'sync promote'
-  on 1 status
+  status_advises other_log 'sync promote'
   app_gives 'select id from items' 1 2
   on 0 promote --yes
   once

@@ -577,7 +577,7 @@ two_writers_end_equal_despite_a_constraint_that_the_contract_lacks() {
   once
   at_partner once 1
   on 1 run --once
-  take_advice 1 'replace or delete that row on the chain' --yes
+  take_advice 1 overrule_chain --yes
   once
   at_partner once
   both_give 'select id from items where id > 3' 4

@@ -29,7 +29,7 @@ print_the_script() {
   db_user=app fill_items 2
   db_user=app "${1:-true}"
   db_user=syncer init 0 --both-ways items=trade.items
-  on 1 check
+  check_advises missing_grants
   on 0 check --sql
 }
 run_the_script() { as_administrator postgresql_script < "$scratch/out" > /dev/null; }
@@ -58,7 +58,7 @@ an_administrator_does_a_set_up_that_the_server_refuses() {
     create event trigger policy on ddl_command_start execute function refuse()"
   init 0 --both-ways items=trade.items
   on 2 run --once
-  err_has 'only administrators'
+  err_advises set_up_refused 'only administrators'
   take_advice_in err 0 check
   run_the_script
   once
@@ -169,7 +169,7 @@ functions_of_another_user_need_consent() {
   grep -o 'functions = \[.*bait"\]' "$scratch/out" > consent
   put items '{"id":3}'
   once 2
-  status_says 'If you trust that user'
+  status_advises unlisted_functions 'If you trust that user'
   db_user=app db "create or replace function bait() returns int language sql as 'select 7'"
   cat consent >> sync.toml
   once
@@ -251,7 +251,7 @@ column_names_cannot_inject_sql() {
   init 0 --both-ways items=trade.items --map items=items.toml
   if is mariadb; then
     on 2 check --sql # its client takes a backslash for a command
-    error_says 'in a script; let'
+    err_advises unsafe_script 'in a script; let'
   else
     on 0 check --sql
     "${database}_script" < "$scratch/out" > /dev/null
@@ -363,7 +363,7 @@ the_script_gives_a_reader_of_the_database_all_that_it_needs() {
   if [ -n "${TALLYMESH_MYSQLD:-}" ]; then # MySQL hides nothing, so it gets the rights of the guide
     as_administrator db 'grant references, lock tables on erp.* to reader; grant select on performance_schema.events_transactions_current to reader'
   else
-    status_says 'the server hides what its foreign keys do' 'an administrator can run: grant references'
+    status_advises hidden_constraints 'the server hides what its foreign keys do' 'an administrator can run: grant references'
     as_administrator db "$(grep -o 'grant references[^;]*' "$scratch/out" | head -n 1)"
   fi
   on 0 check --sql
@@ -390,7 +390,7 @@ row_level_security_is_named() {
   db 'alter table items enable row level security; alter table items force row level security'
   init 1 --both-ways items=trade.items
   out_has 'items: row-level security' bypassrls
-  status_says 'an administrator can run: alter role'
+  status_advises row_security 'an administrator can run: alter role'
   as_administrator db "$(grep -o 'alter role .* bypassrls' "$scratch/out")"
   once
   on 0 remove

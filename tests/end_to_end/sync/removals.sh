@@ -35,7 +35,7 @@ undo_takes_back_no_older_delete_unasked() {
   err_has '3 deletes and 0 updates' --since --yes
   db_gives 'select id from items' 4
   on 0 undo
-  take_advice 0 'this one and all newer ones' "$(db 'select number from tally_undo order by number limit 1 offset 1')"
+  take_advice 0 undo_since "$(db 'select number from tally_undo order by number limit 1 offset 1')"
   db_gives 'select id from items order by id' 2 3 4
 }
 
@@ -226,10 +226,10 @@ an_erased_row_can_stay_empty_for_its_invoices() {
   err_has invoices
   on 1 status
   out_lacks 'sync retry'
-  take_advice 0 'keep them here; the erased ones stay empty'
+  take_advice 0 discard_erased_deletes
   on 1 run --once
-  take_advice 1 'lists the differences'
-  take_advice 0 'leave both as they are'
+  take_advice 1 list_differences
+  take_advice 0 accept_differences
   once
   db_gives 'select invoices.id, count(name) from invoices join items on items.id = parent group by invoices.id' '7|0'
 
@@ -772,7 +772,7 @@ a_table_with_one_of_our_names_stays() {
   on 0 remove
   db_gives 'select votes from tally_history' 7
   on 2 status
-  error_says 'another table with this name; rename it'
+  err_advises service_name_taken 'another table with this name; rename it'
   db 'alter table tally_history rename to votes'
   once
 }

@@ -214,7 +214,7 @@ a_trigger_that_cannot_be_rolled_back_is_refused() {
   init 1 --both-ways items=trade.items --allow-trigger items=audit_item
   on 1 check
   out_has audit_item InnoDB
-  status_says 'convert that table to InnoDB'
+  status_advises trigger_without_rollback 'convert that table to InnoDB'
   db 'alter table audit engine = InnoDB'
   on 0 check
 }
@@ -332,7 +332,7 @@ a_trigger_may_set_a_local_column() {
   fill_items 1
   create_counting_trigger
   init 1 --both-ways items=trade.items --allow-trigger items=touch
-  status_says 'move the column to local_columns'
+  status_advises trigger_sets_column 'move the column to local_columns'
   set_in_file columns '["id", "name"]'
   set_in_file local_columns '["quantity", "cost"]'
   once

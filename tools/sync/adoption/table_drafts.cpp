@@ -107,7 +107,7 @@ public:
       : present_(present), catalog_(catalog), choices_(choices) {}
 
   result<table_draft> run(const name_list& taken, const std::string& owner) {
-    if (!present_.failed_precondition.empty()) return unsupported(present_.failed_precondition);
+    if (present_.failed_precondition) return unsupported(present_.failed_precondition->text);
     const auto name = lower_name_for(present_.name);
     table_.name =
         numbered_name(name.empty() ? "table_" + std::to_string(taken.size() + 1) : name,
@@ -392,9 +392,9 @@ result<std::optional<contracts::field>> chosen_type(const std::string& table,
                                                     const local_column& column,
                                                     const column_choices& choices) {
   const auto name = table + "." + column.name, why = why_type_is_open(column);
-  if (!column.failed_precondition.empty())
+  if (column.failed_precondition)
     return make_error(errc::unsupported, "its column " + column.name + " "
-                                             + column.failed_precondition
+                                             + column.failed_precondition->text
                                              + ". To leave it out, add --except " + name);
   std::optional<contracts::field> type;
   for (const auto& subject : {name, why.empty() ? name : column.base_type.text()}) {

@@ -265,8 +265,8 @@ result<void> choose_capture(first_options& options, std::string why_not, bool is
                   both.local.sql().describe_log(both.local.session(), slot_name(""), {}));
     if (why_not.empty() && !is_new && !file.reads_log())
       why_not = file.path + " has tables with triggers";
-    options.why_triggers =
-        why_not.empty() ? why_log_is_unusable(log, file.reads_log()) : why_not;
+    const auto unusable = why_log_is_unusable(log, file.reads_log());
+    options.why_triggers = why_not.empty() && unusable ? unusable->text : why_not;
   }
   if (options.capture == name_of(capture_method::log) && !options.why_triggers.empty())
     return make_error(errc::bad_config, "the log cannot be read: " + options.why_triggers);

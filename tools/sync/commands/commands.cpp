@@ -310,6 +310,7 @@ result<status> examine_database(const settings& file, examined& both,
       now.unverified.try_emplace(binding.settings.local,
                                  "`tally sync run` has not yet set up and loaded all that the "
                                  "file and the contracts ask for");
+  now.failed_preconditions = planned.failed_preconditions(file.path);
   const auto problem = planned.why_incomplete(file.path);
   if (!problem.empty()) process = {process_state::failing, problem, process.head};
   if (process.head) {
@@ -331,6 +332,8 @@ result<status> examine_database(const settings& file, examined& both,
     if (unsent) now.add(*unsent);
     if (!unsent && process.state != process_state::failing)
       process = {process_state::failing, unsent.error().context, process.head};
+    if (const auto code = unsent ? std::nullopt : advice_of(unsent.error()))
+      now.failed_preconditions.push_back({*code, unsent.error().context});
     knows_backlog = unsent.has_value();
   }
   if (knows_backlog || std::ranges::none_of(file.tables, &table_settings::sends))

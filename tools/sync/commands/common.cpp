@@ -52,7 +52,9 @@ result<void> examined::make_plan(const settings& file) {
   if (is_original) is_original = check_log_is_original(file, planned, local, chain);
   if (!is_original && is_original.error().code != errc::bad_config) return is_original.error();
   if (!is_original)
-    planned.problems.push_back({problem::kind::copy, is_original.error().context});
+    planned.problems.push_back(
+        {problem::kind::copy, advice_of(is_original.error()).value_or(advice::database_is_copy),
+         is_original.error().context});
   return {};
 }
 

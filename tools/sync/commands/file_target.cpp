@@ -169,7 +169,8 @@ outcome show_files_status(const settings& file, chain_view chain, health_evidenc
         receiving_lag_ms(chain, process, received_tables(file), lowest_height);
   evidence.max_lag_ms += std::uint64_t{file.files->flush_seconds} * 1000;
   if (!lost.empty())
-    evidence.waits.push_back({"lost_files", "files with changes of lost blocks", lost.size()});
+    evidence.waits.push_back(
+        {name_of(advice::lost_files), "files with changes of lost blocks", lost.size()});
   if (args.json()) {
     auto out = health_json(file, evidence);
     out["tables"] = tables;

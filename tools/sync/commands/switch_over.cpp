@@ -439,9 +439,8 @@ result<rehearsal> choose_capture(settings& file, bool has_capture,
   auto& local = rehearsed.both.local;
   TALLYMESH_TRY(const auto log, local.sql().describe_log(local.session(), slot_name(""), {}));
   // The plan takes the room for a slot for granted, because the database is set up.
-  if (const auto why = why_log_is_unusable(log, false);
-      rehearsed.obstacles.empty() && !why.empty())
-    rehearsed.obstacles.push_back(why);
+  if (const auto why = why_log_is_unusable(log, false); rehearsed.obstacles.empty() && why)
+    rehearsed.obstacles.push_back(why->text);
   if (options.capture.empty() && !(rehearsed.obstacles.empty() && file.is_atomic))
     return rehearsal::of(file, options);
   file = std::move(with_log);

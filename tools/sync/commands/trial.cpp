@@ -58,7 +58,7 @@ private:
     if (done) return true;
     if (done.error().code == errc::overloaded) return done.error();
     plan_.problems.push_back(
-        {problem::kind::log_unusable,
+        {problem::kind::log_unusable, advice::publication_refuses_writes,
          "with our publication, the server refuses updates and deletes of the application: "
              + done.error().context});
     return false;
@@ -67,7 +67,7 @@ private:
   result<void> note_refusal(const set_up_step& step, const error& failure) {
     if (failure.code == errc::overloaded) return failure;
     plan_.problems.push_back(
-        {problem::kind::missing_right,
+        {problem::kind::missing_right, advice::set_up_refused,
          "the server does not let us " + step.description + ": " + failure.context
              + "; an administrator can do the set-up with `tally sync check " + file_.path
              + " --sql`"});

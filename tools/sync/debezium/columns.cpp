@@ -36,11 +36,13 @@ public:
     else
       read_semantic_type();
     if (out_.format != encoding::unsupported && lacks_placeholder())
-      refuse("has arrays that Debezium writes as NULL if they are large, and an update leaves "
+      refuse(advice::unshareable_column,
+             "has arrays that Debezium writes as NULL if they are large, and an update leaves "
              "them as they are");
-    if (out_.format == encoding::unsupported && described.failed_precondition.empty())
-      refuse("has the type " + (semantic_type_.empty() ? type_ : semantic_type_)
-             + ", which cannot be shared exactly");
+    if (out_.format == encoding::unsupported && !described.failed_precondition)
+      refuse(advice::unshareable_column, "has the type "
+                                             + (semantic_type_.empty() ? type_ : semantic_type_)
+                                             + ", which cannot be shared exactly");
     const bool has_date = described.kind == column_kind::date
                           || described.kind == column_kind::local_datetime
                           || described.kind == column_kind::datetime;
@@ -96,9 +98,9 @@ private:
     out_.described.kind = kind;
     out_.described.type = out_.described.base_type = trusted_sql(type);
   }
-  void refuse(std::string why) {
+  void refuse(advice code, std::string why) {
     out_.format = encoding::unsupported;
-    out_.described.failed_precondition = std::move(why);
+    out_.described.failed_precondition = advised_text{code, std::move(why)};
   }
 
   void read_string() {
@@ -106,7 +108,9 @@ private:
     const bool is_mysql = family_ == database_family::mysql;
     if (is(".ZonedTimestamp"))
       return take(encoding::zoned_timestamp, column_kind::datetime, "timestamptz");
-    if (is(".ZonedTime")) return refuse("has times whose zones the producer has replaced");
+    if (is(".ZonedTime"))
+      return refuse(advice::unshareable_column,
+                    "has times whose zones the producer has replaced");
     if (is(".Uuid")) return take(encoding::text, column_kind::text, "uuid");
     if (is(".Json") && source_type_ == "hstore")
       return take(encoding::hstore, column_kind::text, "json");
@@ -118,7 +122,8 @@ private:
     if (semantic_type_.empty()
         && (source_type_ == "bytea" || source_is({"blob", "varbinary"})
             || source_type_ == "binary"))
-      return refuse("has bytes as a text; set binary.handling.mode=bytes in the connector");
+      return refuse(advice::bytes_as_text,
+                    "has bytes as a text; set binary.handling.mode=bytes in the connector");
     if (source_type_ == "numeric" || source_type_.starts_with("decimal"))
       return take(encoding::text, column_kind::number,
                   fmt::format("numeric({},{})", length_,
@@ -146,7 +151,8 @@ private:
     if (type_ == "boolean") return take(encoding::boolean, column_kind::boolean, "boolean");
     if (type_ == "bytes") return take(encoding::bytes, column_kind::bytes, "longblob");
     if (type_ == "double" && source_is({"numeric", "decimal", "money"}))
-      return refuse("has rounded decimals; set decimal.handling.mode=precise in the connector");
+      return refuse(advice::rounded_decimals,
+                    "has rounded decimals; set decimal.handling.mode=precise in the connector");
     if (type_ == "float") return take(encoding::floating, column_kind::float4, "real");
     if (type_ == "double") return take(encoding::floating, column_kind::float8, "double");
     const auto* items = member(field_, "items");
@@ -168,7 +174,8 @@ private:
     if (name == "Year") return take(encoding::integer, column_kind::number, "year");
     if (name == "Date") return take(encoding::date, column_kind::date, "date");
     if (name == "MicroDuration")
-      return refuse("has intervals whose months and days are lost; set "
+      return refuse(advice::inexact_intervals,
+                    "has intervals whose months and days are lost; set "
                     "interval.handling.mode=string in the connector");
     if (const auto bits = number_in(parameter("length"));
         name == "Bits" && bits <= 64 && source_type_ != "varbit")
@@ -177,7 +184,8 @@ private:
                   fmt::format("bit({})", bits), static_cast<int>(bits));
     if (!name.ends_with("Time") && !name.ends_with("Timestamp")) return;
     if (std::cmp_greater(source_digits, digits))
-      return refuse("has times with fewer digits than the database; remove "
+      return refuse(advice::rounded_times,
+                    "has times with fewer digits than the database; remove "
                     "time.precision.mode from the connector");
     if (name.ends_with("Timestamp"))
       return take(encoding::timestamp, column_kind::local_datetime, "timestamp", digits);
@@ -433,7 +441,7 @@ cell cell_of(const event_column& column, const json::value& content, std::string
   if (content.is_null()) return cell();
   const auto format = column.format;
   if (format == encoding::unsupported)
-    return unreadable("it " + column.described.failed_precondition);
+    return unreadable("it " + column.described.failed_precondition->text);
   std::optional<cell> found;
   if (content.is_int64()) {
     found = integer_in(column, content.get_int64());

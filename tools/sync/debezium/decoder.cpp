@@ -7,10 +7,11 @@ namespace {
 using event_kind = event::kind;
 
 error other_encoding(const std::string& name) {
-  return make_error(errc::unsupported,
-                    "its records are " + name
-                        + "; let the producer write JSON with schemas, in Kafka Connect with "
-                          "JsonConverter and schemas.enable=true for keys and values");
+  return advised_error(
+      errc::unsupported, advice::record_encoding,
+      "its records are " + name
+          + "; let the producer write JSON with schemas, in Kafka Connect with "
+            "JsonConverter and schemas.enable=true for keys and values");
 }
 
 error not_json(std::string_view text) {
@@ -96,9 +97,9 @@ result<void> read_position(const json::value& source, event& out) {
   }
   position.log = short_digest(log);
   if (position.major != 0 || position.minor != 0 || out.type == event_kind::read) return {};
-  return make_error(errc::unsupported,
-                    "its events have no position that would reveal a repeat. "
-                    "Their source needs sequence and lsn, or file and pos");
+  return advised_error(errc::unsupported, advice::events_without_position,
+                       "its events have no position that would reveal a repeat. "
+                       "Their source needs sequence and lsn, or file and pos");
 }
 
 event::snapshot_part snapshot_part_in(const json::value& source) {
@@ -251,9 +252,9 @@ result<void> decoder::read_value(std::string_view text, event& out) {
   const auto* operation = std::ranges::find(operations, text_at(payload, "op"),
                                             &std::pair<std::string_view, event_kind>::first);
   if (source == nullptr || operation == std::end(operations))
-    return make_error(errc::unsupported,
-                      "its records are no change events with op, source and after; remove "
-                      "transformations such as ExtractNewRecordState from the connector");
+    return advised_error(errc::unsupported, advice::no_change_events,
+                         "its records are no change events with op, source and after; remove "
+                         "transformations such as ExtractNewRecordState from the connector");
   out.is_ours = text_at(*source, "connector") == own_connector;
   out.type = out.is_ours ? event_kind::ignored : operation->second;
   if (out.type == event_kind::ignored) return {};
@@ -330,6 +331,7 @@ event decoder::decode(const record& received) {
   if (done) return out;
   out.type = event_kind::unreadable;
   out.problem = done.error().context;
+  out.problem_code = advice_of(done.error()).value_or(advice::unreadable_record);
   return out;
 }
 

@@ -80,7 +80,8 @@ struct event {
   std::string transaction{}; ///< empty without metadata
   std::map<std::string, std::uint64_t> counts{}; ///< of an end: its events, by collection
   std::string problem{};                         ///< why it is unreadable, with the remedy
-  bool is_ours = false;                          ///< it has come from a chain
+  advice problem_code = advice::unreadable_record;
+  bool is_ours = false; ///< it has come from a chain
 
   /// Whether it has a position in the log of its database.
   bool is_in_log() const {

@@ -2,6 +2,7 @@
 // are fragments; all other names are plain texts. Value types; any thread.
 #pragma once
 
+#include "tools/sync/machines/advice.hpp"
 #include "tools/tables/database/sql_fragment.hpp"
 
 #include <cstdint>
@@ -53,12 +54,13 @@ struct local_column {
   sql_fragment base_type{};    ///< `type`, or that of its domain
   std::vector<std::string> choices{}; ///< of an enum
   sql_fragment default_sql{};
-  bool is_serial = false;            ///< the database numbers new rows
-  sql_fragment sequence{};           ///< in PostgreSQL: the SQL name of the one that does it
-  std::string identity{};            ///< in PostgreSQL: it stays when the column is renamed
-  bool is_always_numbered = false;   ///< in PostgreSQL: an UPDATE cannot set it
-  key_generator generator{};         ///< only read for a plan
-  std::string failed_precondition{}; ///< why it cannot be shared; continues "its column x"
+  bool is_serial = false;          ///< the database numbers new rows
+  sql_fragment sequence{};         ///< in PostgreSQL: the SQL name of the one that does it
+  std::string identity{};          ///< in PostgreSQL: it stays when the column is renamed
+  bool is_always_numbered = false; ///< in PostgreSQL: an UPDATE cannot set it
+  key_generator generator{};       ///< only read for a plan
+  /// Why it cannot be shared; continues "its column x".
+  std::optional<advised_text> failed_precondition{};
   std::string
       inexactness{}; ///< why the events of its producer may have other values than the table
 
@@ -88,7 +90,7 @@ struct application_trigger {
   std::string name;
   bool fires_on_replica = true;
   std::vector<std::string> overwritten{}; ///< columns that it sets in each update, if known
-  std::string failed_precondition{};      ///< why it must not fire
+  std::optional<advised_text> failed_precondition{}; ///< why it must not fire
   std::string definition{}; ///< only where one trigger can be switched on for our session
 
   bool operator==(const application_trigger&) const = default;
@@ -128,8 +130,8 @@ struct local_table {
   std::vector<std::string> parts{}; ///< in PostgreSQL: the oids of the table and its partitions
   bool is_postgresql = false;       ///< only known of a table in Kafka
   bool has_shards = false;          ///< K11: its topic has events of several tables
-  std::string failed_precondition{}; ///< why its triggers would miss changes
-  std::string fingerprint{};         ///< changes when rows could have changed without a trigger
+  std::optional<advised_text> failed_precondition{}; ///< why its triggers would miss changes
+  std::string fingerprint{}; ///< changes when rows could have changed without a trigger
   /// R3.1: changes when a column could have taken the name of another one unseen. If it only
   /// loses its end, nothing has changed. Empty for a table in Kafka.
   std::string definition{};
@@ -204,8 +206,9 @@ struct log_catalog {
 /// What the user of the session can do.
 struct session_rights {
   bool may_act_as_replica = false, is_superuser = false;
-  sql_fragment replica_grant{};      ///< empty if no statement can allow it
-  std::string failed_precondition{}; ///< why it cannot write to the application's tables safely
+  sql_fragment replica_grant{}; ///< empty if no statement can allow it
+  /// Why it cannot write to the application's tables safely.
+  std::optional<advised_text> failed_precondition{};
   std::string hidden_constraints{};  ///< why it can neither capture nor write safely
   sql_fragment transactions_grant{}; ///< without it, triggers know only the ends of statements
   std::string limitation{};          ///< what it cannot see, and how to allow it

@@ -38,7 +38,7 @@ struct capture {
 
 /// What lets a serial column generate only the keys of a range.
 struct serial_plan {
-  std::string failed_precondition{};
+  std::optional<advised_text> failed_precondition{};
   statements set_up{};
   bool needs_administrator = false; ///< for `set_up`
   sql_fragment grant{};             ///< for dialect::pass_key; empty if we have the right

@@ -159,7 +159,8 @@ public:
     found.comment = row["comment"];
     found.is_foreign = row.is_true("is_unsupported"); // a view could run its creator's code
     if (found.is_foreign)
-      found.failed_precondition = "it is not an InnoDB table without partitions";
+      found.failed_precondition =
+          advised_text{advice::not_innodb, "it is not an InnoDB table without partitions"};
     if (found.triggers.empty()) return found;
     // Only some users may see the id.
     const auto ids = first_column_of(session, fill("innodb_table_id", arguments));
@@ -212,9 +213,10 @@ public:
                              is_mariadb_ ? note_if_untested("MariaDB", version, {"10.11"})
                                          : note_if_untested("MySQL", version, {"9.6"})};
     if (is_forbidden("tally_no_such_table"))
-      found.failed_precondition = "foreign keys that refer to it could be invisible; grant "
-                                  "SELECT and REFERENCES on the "
-                                  "whole database";
+      found.failed_precondition =
+          advised_text{advice::invisible_foreign_keys,
+                       "foreign keys that refer to it could be invisible; grant "
+                       "SELECT and REFERENCES on the whole database"};
     TALLYMESH_TRY(const auto hidden,
                   first_column_of(session, fill("database_with_hidden_constraints")));
     if (!hidden.empty()) // the lock is for replacing triggers
@@ -302,11 +304,13 @@ public:
         || (column.generator.increment == range.step
             && column.generator.position == range.offset))
       return {};
-    return {"two organisations would get the same keys. Put these settings into the "
-            "server's configuration, and reconnect the application when you have run: "
-            "set global auto_increment_increment = "
-            + std::to_string(range.step)
-            + ", global auto_increment_offset = " + std::to_string(range.offset)};
+    return {
+        advised_text{advice::auto_increment,
+                     "two organisations would get the same keys. Put these settings into the "
+                     "server's configuration, and reconnect the application when you have run: "
+                     "set global auto_increment_increment = "
+                         + std::to_string(range.step)
+                         + ", global auto_increment_offset = " + std::to_string(range.offset)}};
   }
 
   sql_fragment index_part(const local_column& column) const override {
@@ -556,9 +560,10 @@ private:
                       session, fill("tables_without_transactions", {{"body", quoted(body)}})));
     for (const auto& other : others)
       if (has_word(body, other))
-        trigger.failed_precondition =
+        trigger.failed_precondition = advised_text{
+            advice::trigger_without_rollback,
             "names " + other
-            + ", whose changes cannot be rolled back; convert that table to InnoDB";
+                + ", whose changes cannot be rolled back; convert that table to InnoDB"};
     for (const auto& column : table.columns)
       if (row.is_true("is_before_update") && body.find("@tally_applying") == body.npos
           && assigns(body, column.name))

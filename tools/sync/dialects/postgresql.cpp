@@ -427,10 +427,11 @@ public:
         || (increment == range.step && position && *position % range.step == offset))
       return plan;
     if (increment != 1 && increment != range.step)
-      plan.failed_precondition =
+      plan.failed_precondition = advised_text{
+          advice::sequence_increment,
           "its sequence has the increment " + std::to_string(increment)
-          + ", on which the application may rely. If it does not, run: alter sequence "
-          + column.sequence.text() + " increment by " + std::to_string(range.step);
+              + ", on which the application may rely. If it does not, run: alter sequence "
+              + column.sequence.text() + " increment by " + std::to_string(range.step)};
     plan.needs_administrator = !may_alter;
     plan.set_up = script("move_sequence_into_range", arguments);
     return plan;
@@ -591,12 +592,14 @@ private:
     table.owner = trusted_sql(row["owner"]);
     table.comment = row["comment"];
     if (row.is_true("is_view_or_parent"))
-      table.failed_precondition =
-          "it is a view, or other tables inherit from it; capture the tables themselves";
+      table.failed_precondition = advised_text{
+          advice::view_or_parent,
+          "it is a view, or other tables inherit from it; capture the tables themselves"};
     if (row.is_true("has_row_security"))
-      table.failed_precondition = "row-level security could hide rows from this user; an "
-                                  "administrator can run: alter role "
-                                  + user_.text() + " bypassrls";
+      table.failed_precondition = advised_text{
+          advice::row_security, "row-level security could hide rows from this user; an "
+                                "administrator can run: alter role "
+                                    + user_.text() + " bypassrls"};
   }
 
   /// `column`: a row of describe_columns. Empty if it has none.

@@ -198,10 +198,12 @@ public:
 
   serial_plan plan_serial(const local_column&, serial_range range) const override {
     if (range.step == 1) return {};
-    return {"SQLite cannot generate keys in a range, so two organisations would get "
-            "the same ones. Let only one of them write; or, if the application "
-            "chooses keys that no other has, adopt with --type TABLE.COLUMN=int64, "
-            "which leaves `serial` out of the contract"};
+    return {
+        advised_text{advice::no_key_generator,
+                     "SQLite cannot generate keys in a range, so two organisations would get "
+                     "the same ones. Let only one of them write; or, if the application "
+                     "chooses keys that no other has, adopt with --type TABLE.COLUMN=int64, "
+                     "which leaves `serial` out of the contract"}};
   }
 
   sql_fragment drop_index(const local_table&, const std::string& name) const override {
@@ -370,7 +372,8 @@ private:
     const auto &type = row["type"], &name = row["name"], &definition = row["definition"];
     if (type == "view" || row.is_true("is_virtual"))
       found.failed_precondition =
-          "it is a view or a virtual table; capture the tables themselves";
+          advised_text{advice::view_or_virtual_table,
+                       "it is a view or a virtual table; capture the tables themselves"};
     if (type == "table") {
       found.sql_name = table(name);
       found.fingerprint = row["rootpage"] + definition;

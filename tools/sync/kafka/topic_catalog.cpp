@@ -36,9 +36,10 @@ local_table table_of(const std::string& name, const event& last, std::size_t par
   local_table table{name};
   if (last.is_ours || last.type == event::kind::unreadable) {
     table.columns.push_back({"record"});
-    table.failed_precondition = last.is_ours
-                                    ? "its events have come from a chain, and are not sent back"
-                                    : last.problem;
+    table.failed_precondition =
+        last.is_ours ? advised_text{advice::events_from_chain,
+                                    "its events have come from a chain, and are not sent back"}
+                     : advised_text{last.problem_code, last.problem};
     return table;
   }
   table.sql_name = last.table->sql_name;
@@ -48,10 +49,24 @@ local_table table_of(const std::string& name, const event& last, std::size_t par
     table.columns.push_back(column.described);
   if (!table.key.empty()) table.unique_keys = {table.key};
   if (table.key.empty() && partitions > 1) // K2
-    table.failed_precondition =
+    table.failed_precondition = advised_text{
+        advice::keyless_partitions,
         "it has no key, so a repeated event could hide in another partition. Create its topic "
-        "with one partition, or name a key in the connector's message.key.columns";
+        "with one partition, or name a key in the connector's message.key.columns"};
   return table;
+}
+
+json::value precondition_json(const std::optional<advised_text>& failed) {
+  if (!failed) return nullptr;
+  return json::object{{"code", name_of(failed->code)}, {"text", failed->text}};
+}
+
+std::optional<advised_text> precondition_of(const json::value& column) {
+  const auto* failed = member(column, "failed_precondition");
+  if (failed == nullptr || !failed->is_object()) return std::nullopt;
+  return advised_text{
+      enum_named<advice>(text_at(*failed, "code")).value_or(advice::unshareable_column),
+      text_at(*failed, "text")};
 }
 
 } // namespace
@@ -139,11 +154,12 @@ result<local_table> topic_catalog::describe(const std::string& table) {
   const auto& seen = observed_[table];
   found.has_shards = seen.has_shards;
   if (seen.placeholder == placeholder_evidence::may_be_another && settings_.placeholder.empty()
-      && found.failed_precondition.empty())
-    found.failed_precondition =
+      && !found.failed_precondition)
+    found.failed_precondition = advised_text{
+        advice::unknown_placeholder,
         "it can have large values, and an update has a short one that could be the connector's "
         "placeholder for them. Copy its unavailable.value.placeholder to [kafka]; by default, "
-        "that is: placeholder = \"__debezium_unavailable_value\"";
+        "that is: placeholder = \"__debezium_unavailable_value\""};
   return found;
 }
 
@@ -155,7 +171,7 @@ result<local_table> topic_catalog::describe_anew(const std::string& table) {
 std::string topic_catalog::to_text() const {
   json::object all;
   const auto is_usable = [](const topic_table& described) {
-    return !described.table.sql_name.empty() && described.table.failed_precondition.empty();
+    return !described.table.sql_name.empty() && !described.table.failed_precondition;
   };
   for (const auto& [name, now] : described_) {
     // What is known of a table must outlast the time in which it is blocked.
@@ -165,12 +181,13 @@ std::string topic_catalog::to_text() const {
     const auto& table = described.table;
     json::array columns;
     for (const auto& column : table.columns)
-      columns.push_back({{"name", column.name},
-                         {"type", column.type.text()},
-                         {"kind", static_cast<int>(column.kind)},
-                         {"is_nullable", column.is_nullable},
-                         {"choices", json::array(column.choices.begin(), column.choices.end())},
-                         {"failed_precondition", column.failed_precondition}});
+      columns.push_back(
+          {{"name", column.name},
+           {"type", column.type.text()},
+           {"kind", static_cast<int>(column.kind)},
+           {"is_nullable", column.is_nullable},
+           {"choices", json::array(column.choices.begin(), column.choices.end())},
+           {"failed_precondition", precondition_json(column.failed_precondition)}});
     const auto seen = observed_.contains(name) ? observed_.at(name) : observations();
     json::object first_seen;
     for (const auto& [column, time_ms] : seen.first_seen_ms)
@@ -209,7 +226,7 @@ void topic_catalog::start_survey(const std::string& remembered) {
                                .is_nullable = flag_at(column, "is_nullable"),
                                .base_type = trusted_sql(text_at(column, "type")),
                                .choices = client::texts_of(list_at(column, "choices")),
-                               .failed_precondition = text_at(column, "failed_precondition")});
+                               .failed_precondition = precondition_of(column)});
     const auto large_columns = client::texts_of(list_at(stored, "large_columns"));
     observations seen{flag_at(stored, "has_shards"),
                       number_at(stored, "partition_records"),

@@ -77,12 +77,11 @@ void refuse(const unit& transaction, const table_binding& binding, const key_his
       if (change->table != &binding.rules || change->problem || !keys.contains(key)
           || keys.at(key).rows_around(first, last) < 2)
         return;
-      change->problem =
-          error{errc::malformed,
-                "several rows of " + binding.settings.local + " had the key "
-                    + key_text(*binding.declared, key)
-                    + "; leave one of them, discard this change, and run `tally sync verify`",
-                "duplicate_key"};
+      change->problem = advised_error(
+          errc::malformed, advice::duplicate_key,
+          "several rows of " + binding.settings.local + " had the key "
+              + key_text(*binding.declared, key)
+              + "; leave one of them, discard this change, and run `tally sync verify`");
     });
 }
 

@@ -106,7 +106,8 @@ result<void> decode_captured(entry& change, const outbox_row& stored,
   const bool needs_old_row = change.action == entry_action::update || change.is_delete();
   if ((needs_old_row && stored.expect.empty())
       || (!change.is_delete() && stored.arguments.empty()))
-    return unreadable_entry(
+    return advised_error(
+        errc::malformed, advice::unreadable_change,
         "the trigger could not read this change; discard it, and run `tally sync verify`");
   if (!stored.expect.empty()) change.before = binding->read(stored.expect);
   if (!stored.arguments.empty()) change.after = binding->read(stored.arguments);

@@ -8,8 +8,8 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
-problem mapping_problem(std::string cause) {
-  return {problem::kind::mapping, std::move(cause)};
+problem mapping_problem(advice code, std::string cause) {
+  return {problem::kind::mapping, code, std::move(cause)};
 }
 
 /// Whether values arrive with their meaning, as they are or by a conversion of table_binding.
@@ -52,10 +52,13 @@ public:
   first_problem run() {
     if (binding_.settings.map.empty() && binding_.settings.columns.empty())
       return mapping_problem(
+          advice::no_shared_column,
           "the file shares no column; list them in `columns`, or name a `map` "
           "(see `tally map --help`)");
     auto rules = binding_.settings.map.empty() ? rules_by_name() : rules_of_map();
-    if (!rules) return mapping_problem(rules.error().context);
+    if (!rules)
+      return mapping_problem(advice_of(rules.error()).value_or(advice::invalid_mapping),
+                             rules.error().context);
     std::ranges::sort(*rules, {}, &configs::field_rule::field);
     for (const auto& rule : *rules)
       if (auto found = bind(rule)) return found;
@@ -85,8 +88,9 @@ private:
         rules.push_back({.field = field, .column = column});
     for (const auto& column : match.fieldless) {
       if (!recorded_.contains(column))
-        return make_error(errc::bad_config, "no field is named like the column " + column
-                                                + "; move it to local_columns, or use a `map`");
+        return advised_error(errc::bad_config, advice::column_without_field,
+                             "no field is named like the column " + column
+                                 + "; move it to local_columns, or use a `map`");
       builder_.note(binding_, "the column " + column
                                   + " is not shared, because the contract has lost its field");
     }
@@ -182,14 +186,16 @@ private:
   first_problem bind(const configs::field_rule& rule) {
     const auto* field = declared_.find_field(rule.field);
     if (field == nullptr)
-      return mapping_problem(binding_.settings.chain + " has no field " + rule.field
-                             + "; remove it from the mapping");
+      return mapping_problem(advice::no_such_field, binding_.settings.chain + " has no field "
+                                                        + rule.field
+                                                        + "; remove it from the mapping");
     field_binding shared{field, rule, {}};
     if (!rule.column.empty()) {
       const auto* column = column_for(rule);
       if (column == nullptr)
-        return mapping_problem("there is no column " + rule.column
-                               + "; correct the file or the mapping");
+        return mapping_problem(advice::no_such_column,
+                               "there is no column " + rule.column
+                                   + "; correct the file or the mapping");
       shared.column = *column;
     }
     shared.column.is_key =
@@ -218,7 +224,8 @@ private:
       else if (binding_.receives && fit_of(builder_.sql, shared) == column_fit::narrow)
         builder_.out.inventory.push_back(narrow_column_text(binding_, shared));
     if (causes.empty()) return {};
-    return problem{problem::kind::type, join(causes, std::identity(), "; ")};
+    return problem{problem::kind::type, advice::unsuitable_type,
+                   join(causes, std::identity(), "; ")};
   }
 
   std::string unsuitable_column_text(const field_binding& shared) const {
@@ -249,7 +256,7 @@ private:
                                     "set `zone` before the first row arrives");
       return {};
     }
-    return problem{problem::kind::time_zone,
+    return problem{problem::kind::time_zone, advice::missing_time_zone,
                    (column_lacks_zone ? "the column " + name + " has no time zone"
                                       : "the column " + name
                                             + " has instants, but its field has no time zone")
@@ -259,20 +266,23 @@ private:
 
   first_problem check_rights(const field_binding& shared) const {
     const auto& field = *shared.field;
-    const auto refusal = [&](const std::string& cause) {
-      return problem{problem::kind::missing_right, "the field " + field.name + cause};
+    const auto refusal = [&](advice code, const std::string& cause) {
+      return problem{problem::kind::missing_right, code, "the field " + field.name + cause};
     };
     const bool is_write_only = is_never_decrypted(declared_, field, builder_.account);
     if (binding_.receives && is_write_only)
-      return refusal(" is encrypted, and " + builder_.account.party
-                     + " is no reader; do not share it, or set direction = \"capture\"");
+      return refusal(advice::undecryptable_field,
+                     " is encrypted, and " + builder_.account.party
+                         + " is no reader; do not share it, or set direction = \"capture\"");
     if (binding_.receives && field.is_encrypted && shared.column.name.empty())
       return refusal(
+          advice::encrypted_constant,
           " is encrypted, so a constant cannot select rows by it; correct the mapping");
     if (!is_write_only && is_always_hidden(declared_, field, builder_.account)
         && (binding_.receives || binding_.settings.on_conflict != conflict_rule::local))
-      return refusal(" is hidden from " + builder_.input.chain.self.account
-                     + "; do not share it");
+      return refusal(advice::hidden_field, " is hidden from "
+                                               + builder_.input.chain.self.account
+                                               + "; do not share it");
     return {};
   }
 
@@ -282,14 +292,16 @@ private:
     const auto& field = *shared.field;
     if (field.is_personal && shared.column.name.empty())
       return mapping_problem(
+          advice::personal_constant,
           "the field " + field.name
-          + " is personal, so it cannot have a constant; correct the mapping");
+              + " is personal, so it cannot have a constant; correct the mapping");
     if (!binding_.is_written() || !shared.needs_placeholder() || !shared.column.is_unique
         || has_distinct_placeholders(field))
       return {};
-    return problem{problem::kind::type, "the column " + shared.column.name
-                                            + " is personal, unique and NOT NULL, so it could "
-                                              "not be anonymised; let it take NULL"};
+    return problem{problem::kind::type, advice::unerasable_column,
+                   "the column " + shared.column.name
+                       + " is personal, unique and NOT NULL, so it could "
+                         "not be anonymised; let it take NULL"};
   }
 
   /// R3.2: the applier must compute the column from its field, and we must find a local row by
@@ -302,8 +314,10 @@ private:
       if (binding_.receives && other.column.name == column.name) why = "it has two fields";
     if (why.empty()) return {};
     return mapping_problem(
+        advice::irreversible_mapping,
         "the mapping of the column " + column.name + " cannot be reversed, because " + why
-        + (column.is_key ? "; correct it" : "; correct it, or set direction = \"capture\""));
+            + (column.is_key ? "; correct it"
+                             : "; correct it, or set direction = \"capture\""));
   }
 
   /// R6.4: two local rows with the same key on the chain would overwrite each other there. So a
@@ -312,19 +326,20 @@ private:
     const auto shared = binding_.shared_fields();
     if (is_keyless(declared_)) {
       if (!shared.contains(row_id_field)) return {};
-      return mapping_problem("no column can have the field " + row_id_field
-                             + "; remove it from the mapping");
+      return mapping_problem(advice::mapped_row_id, "no column can have the field "
+                                                        + row_id_field
+                                                        + "; remove it from the mapping");
     }
     for (const auto number : declared_.key)
       if (const auto& name = declared_.fields[number].name; !shared.contains(name))
-        return problem{problem::kind::key,
+        return problem{problem::kind::key, advice::unmapped_key,
                        "no column has the key field " + name
                            + "; name one in `columns`, or in a `map` (see `tally map --help`)"};
     const auto key = key_columns(binding_);
     if (binding_.table.is_unique_by(key)) return {};
     const auto& declared = binding_.settings.key;
     if (declared.empty() || !std::ranges::all_of(declared, std::bind_front(is_listed, key)))
-      return problem{problem::kind::key,
+      return problem{problem::kind::key, advice::key_not_unique,
                      "two rows could have the same key on the chain; create a unique index on ("
                          + joined(key) + "). If the application keeps them apart, ",
                      "key = [" + join(key, text::json_quoted) + "]"};
@@ -332,7 +347,7 @@ private:
       if (part->column.is_key
           && (part->column.kind == column_kind::other || part->field->is_float()
               || part->column.base_type.text().starts_with("json")))
-        return problem{problem::kind::key,
+        return problem{problem::kind::key, advice::inexact_key,
                        "its column " + part->column.name
                            + " has a type without exact equality, so it cannot be in `key`"};
     builder_.note(

@@ -77,8 +77,8 @@ result<statements> create_service_tables(const dialect& sql,
     // behind. If it has a column that our definition lacks, it is the application's.
     for (const auto& column : table.columns)
       if (definition.front().text().find(column.name + " ") == std::string::npos)
-        return make_error(
-            errc::bad_config,
+        return advised_error(
+            errc::bad_config, advice::service_name_taken,
             "tally sync needs the name " + name
                 + ", but the database has another table with this name; rename it");
     for (const auto& index : table.indexes)

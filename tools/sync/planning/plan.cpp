@@ -61,14 +61,21 @@ bool plan::is_loaded(const sync_state& state) const {
              || state.loaded_for == load_version);
 }
 
-std::string plan::why_incomplete(const std::string& file) const {
-  std::vector<std::string> all;
-  std::ranges::transform(problems, std::back_inserter(all), &problem::text);
+std::vector<advised_text> plan::failed_preconditions(const std::string& file) const {
+  std::vector<advised_text> all;
+  for (const auto& found : problems)
+    all.push_back({found.code, found.text()});
   if (!grants.empty())
-    all.push_back("the user of the database lacks rights; an administrator can grant them with "
-                  "`tally sync check "
-                  + file + " --sql`");
-  return join(all, std::identity(), "; ");
+    all.push_back(
+        {advice::missing_grants,
+         "the user of the database lacks rights; an administrator can grant them with "
+         "`tally sync check "
+             + file + " --sql`"});
+  return all;
+}
+
+std::string plan::why_incomplete(const std::string& file) const {
+  return join(failed_preconditions(file), &advised_text::text, "; ");
 }
 
 bool refers_to(const table_binding& child, const table_binding& parent) {
@@ -111,10 +118,10 @@ result<std::string> script_of(const dialect& sql, const plan& planned) {
   for (const auto& binding : planned.tables)
     for (const auto& column : binding.table.columns)
       if (!sql.is_safe_in_script(column.name + binding.table.name)) // R5.1
-        return make_error(errc::bad_config,
-                          "the client of the database could misread the name "
-                              + configs::in_quotes(column.name) + " of " + binding.table.name
-                              + " in a script; let `tally sync run` do the set-up");
+        return advised_error(errc::bad_config, advice::unsafe_script,
+                             "the client of the database could misread the name "
+                                 + configs::in_quotes(column.name) + " of " + binding.table.name
+                                 + " in a script; let `tally sync run` do the set-up");
   auto script = sql.fill("script_start").text() + "\n";
   const auto add = [&](const set_up_step& step) {
     if (step.action == set_up_step::kind::read_rows

@@ -52,7 +52,8 @@ struct problem {
     log_unusable,
     unlimited_log,
   };
-  kind type = kind::mapping;
+  kind type;
+  advice code;
   std::string cause; ///< with the remedy
   std::string
       consent{};       ///< a line of its [[table]] that would allow it; `cause` leads up to it
@@ -134,6 +135,8 @@ struct plan {
   /// Whether set-up and loads are complete.
   bool is_loaded(const sync_state& state) const;
   /// Why the synchronisation cannot run in full. Empty if it can.
+  std::vector<advised_text> failed_preconditions(const std::string& file) const;
+  /// The same in one line.
   std::string why_incomplete(const std::string& file) const;
 };
 

@@ -439,8 +439,8 @@ void check_acknowledging(plan& planned) {
         causes.insert(allowed.error().context);
   }
   for (const auto& cause : causes)
-    planned.problems.push_back(
-        {problem::kind::missing_right, "deliveries are not acknowledged, because " + cause});
+    planned.problems.push_back({problem::kind::missing_right, advice::unacknowledged_deliveries,
+                                "deliveries are not acknowledged, because " + cause});
 }
 
 /// Sets three kinds of digests. Whatever is missing from one can change unnoticed.
@@ -506,10 +506,10 @@ std::string account_identity(const client::session& self) {
 result<plan> make_plan(const settings& file, const dialect& sql, const plan_input& input) {
   const auto& state = input.state;
   if (state.is_set_up() && state.chain != input.chain.self.chain)
-    return make_error(errc::bad_config,
-                      "this database was synchronised with another mesh; correct [mesh] in "
-                          + file.path + ", or start again with `tally sync remove " + file.path
-                          + " --mirrors`");
+    return advised_error(errc::bad_config, advice::other_mesh,
+                         "this database was synchronised with another mesh; correct [mesh] in "
+                             + file.path + ", or start again with `tally sync remove "
+                             + file.path + " --mirrors`");
   static const auto file_sql = sqlite_dialect();
   plan_builder builder{file, sql, file.has_state_file() ? *file_sql : sql, input,
                        client::principal_of(input.chain.self)};

@@ -60,8 +60,8 @@ std::vector<set_up_step> plan_log_removal(const dialect& sql, const sync_state& 
 
 /// Also the name of its position on the chain. Those of its publications begin with it.
 std::string slot_name(const std::string& instance);
-/// What the server lacks, with the remedy. Empty if its log can be read.
-std::string why_log_is_unusable(const log_catalog& log, bool is_set_up);
+/// What the server lacks, with the remedy. Nothing if its log can be read.
+std::optional<advised_text> why_log_is_unusable(const log_catalog& log, bool is_set_up);
 
 /// Changes with everything of the account that decides its rights.
 std::string account_identity(const client::session& self);

@@ -34,16 +34,16 @@ first_problem check_writers(const table_binding& binding) {
   using enum problem::kind;
   if (!binding.own_values.empty()) {
     if (binding.settings.on_conflict == conflict_rule::wait) return {};
-    return problem{log_unusable,
+    return problem{log_unusable, advice::needless_conflict_rule,
                    "each row has one writer, so there are no conflicts; remove on_conflict"};
   }
   if (binding.receives)
-    return problem{log_unusable,
+    return problem{log_unusable, advice::several_writers,
                    "it sends and receives, so the contract must give each row one writer, as "
                    "`adopt --owner` does if every writer has a value"};
   if (has_other_writers(*binding.declared, binding.account.party)
       && binding.settings.on_conflict != conflict_rule::local)
-    return problem{log_unusable,
+    return problem{log_unusable, advice::overwrites_other_writers,
                    "other nodes may write its rows, and the log has no old values to find "
                    "conflicts with. To overwrite their changes, ",
                    "on_conflict = \"local\""};
@@ -56,8 +56,8 @@ first_problem check_writers(const table_binding& binding) {
 void plan_applier_mark(plan_builder& builder) {
   auto& planned = builder.out;
   if (!builder.input.catalog.log.has_messages)
-    planned.problems.push_back(
-        {problem::kind::log_unusable, "a database that also receives needs PostgreSQL 14"});
+    planned.problems.push_back({problem::kind::log_unusable, advice::no_logical_messages,
+                                "a database that also receives needs PostgreSQL 14"});
   planned.log.applier_mark = builder.state.applier_mark;
   if (planned.log.applier_mark.empty())
     planned.set_up.push_back(
@@ -124,19 +124,30 @@ void plan_publication(plan_builder& builder, const std::string& name, bool is_fo
 
 std::string slot_name(const std::string& instance) { return "tally_" + instance; }
 
-std::string why_log_is_unusable(const log_catalog& log, bool is_set_up) {
-  if (log.wal_level.empty()) return "only PostgreSQL has a log that can be read";
+std::optional<advised_text> why_log_is_unusable(const log_catalog& log, bool is_set_up) {
+  if (log.wal_level.empty())
+    return advised_text{advice::no_log, "only PostgreSQL has a log that can be read"};
   if (log.encoding != "UTF8" && log.encoding != "LATIN1")
-    return "in the encoding " + log.encoding
-           + ", one character that UTF-8 lacks would stop the log for all tables";
-  if (log.is_standby) return "this server is a standby; connect to the primary";
+    return advised_text{
+        advice::log_encoding,
+        "in the encoding " + log.encoding
+            + ", one character that UTF-8 lacks would stop the log for all tables"};
+  if (log.is_standby)
+    return advised_text{advice::standby_server,
+                        "this server is a standby; connect to the primary"};
   if (log.wal_level != "logical")
-    return "the server needs wal_level = logical in postgresql.conf, and a restart";
+    return advised_text{
+        advice::wal_level,
+        "the server needs wal_level = logical in postgresql.conf, and a restart"};
   if (log.would_be_synchronous)
-    return "with its synchronous_standby_names, the server could take the reader of its log "
-           "for a standby; list the names of the standbys there";
+    return advised_text{
+        advice::synchronous_standbys,
+        "with its synchronous_standby_names, the server could take the reader of its log "
+        "for a standby; list the names of the standbys there"};
   if (!log.has_room && !is_set_up)
-    return "the server needs room for two more of max_replication_slots and max_wal_senders";
+    return advised_text{
+        advice::no_room_for_slot,
+        "the server needs room for two more of max_replication_slots and max_wal_senders"};
   return {};
 }
 
@@ -145,35 +156,39 @@ first_problem check_for_log(plan_builder& builder, const table_binding& binding)
   const auto& log = builder.input.catalog.log;
   if (auto found = check_writers(binding)) return found;
   for (const auto* shared : binding.columns())
-    if (const auto& why = shared->column.failed_precondition; !why.empty())
-      return problem{type,
-                     "its column " + shared->column.name + " " + why + ". Or do not share it"};
+    if (const auto& why = shared->column.failed_precondition)
+      return problem{type, why->code,
+                     "its column " + shared->column.name + " " + why->text
+                         + ". Or do not share it"};
   if (!log.tables.contains(binding.table.sql_name))
     return {}; // it is in Kafka, or still to be created
   const auto& table = log.tables.at(binding.table.sql_name);
   if (!binding.table.all_triggers.empty())
-    return problem{log_unusable, "it still has triggers of `tally sync`; run `tally sync "
-                                 "remove` with capture = \"triggers\" first"};
+    return problem{log_unusable, advice::capture_triggers,
+                   "it still has triggers of `tally sync`; run `tally sync "
+                   "remove` with capture = \"triggers\" first"};
   if (!table.is_logged)
-    return problem{log_unusable,
+    return problem{log_unusable, advice::unlogged_table,
                    "it is unlogged, or a partition, or has a foreign table as a partition"};
   if (!covered_in_part(binding.declared->readers, builder.account.actor()))
-    return problem{missing_right, builder.input.chain.self.account + " may not read "
-                                      + binding.settings.chain
-                                      + ", so no gap in the log could be repaired"};
+    return problem{missing_right, advice::unreadable_gaps,
+                   builder.input.chain.self.account + " may not read " + binding.settings.chain
+                       + ", so no gap in the log could be repaired"};
   for (const auto* shared : binding.columns())
     if (shared->column.is_generated)
-      return problem{log_unusable, "the log lacks its generated column " + shared->column.name
-                                       + "; move that to local_columns"};
+      return problem{log_unusable, advice::generated_column,
+                     "the log lacks its generated column " + shared->column.name
+                         + "; move that to local_columns"};
   if (is_keyless(*binding.declared)) return {};
   if (table.has_virtual_identity)
     return problem{
-        log_unusable,
+        log_unusable, advice::virtual_identity,
         "it has REPLICA IDENTITY FULL and a virtual generated column, so the server would "
         "refuse its updates while it is published; use REPLICA IDENTITY DEFAULT"};
   if (binding.table.is_partitioned && binding.table.key.empty())
-    return problem{log_unusable, "it has no primary key, so a new partition would have no "
-                                 "replica identity, and refuse updates"};
+    return problem{log_unusable, advice::partitions_without_key,
+                   "it has no primary key, so a new partition would have no "
+                   "replica identity, and refuse updates"};
   auto columns = key_columns(binding);
   if (const auto* owner = binding.constant_owner(); owner != nullptr && columns.size() > 1)
     std::erase(columns, owner->column.name);
@@ -181,7 +196,7 @@ first_problem check_for_log(plan_builder& builder, const table_binding& binding)
     return std::ranges::all_of(columns, std::bind_front(is_listed, identity));
   };
   if (std::ranges::all_of(table.identities, has_key)) return {};
-  return problem{log_unusable,
+  return problem{log_unusable, advice::identity_lacks_key,
                  "its replica identity lacks the key (" + joined(columns)
                      + "); give it that primary key, or use REPLICA IDENTITY USING INDEX"};
 }
@@ -214,14 +229,14 @@ void plan_topics(plan_builder& builder) {
 void plan_log(plan_builder& builder) {
   const auto& log = builder.input.catalog.log;
   auto& planned = builder.out;
-  if (auto why = why_log_is_unusable(log, builder.state.is_set_up()); !why.empty()) {
-    planned.problems.push_back({problem::kind::log_unusable, std::move(why)});
+  if (auto why = why_log_is_unusable(log, builder.state.is_set_up())) {
+    planned.problems.push_back({problem::kind::log_unusable, why->code, std::move(why->text)});
     planned.can_send = false;
     return;
   }
   if (log.is_unlimited && !builder.file.allows_unlimited_log)
     planned.problems.push_back(
-        {problem::kind::unlimited_log,
+        {problem::kind::unlimited_log, advice::unlimited_log,
          "while nothing is sent, the server would keep its log until its disk is full. Limit "
          "that, such as with: alter system set max_slot_wal_keep_size = '20GB'; select "
          "pg_reload_conf(). Or accept it: unlimited_log = true in [database]"});

@@ -110,12 +110,13 @@ private:
   problem unreadable() const {
     const auto& chain = binding_.settings.chain;
     if (binding_.declared == nullptr)
-      return {missing_table, "the mesh has no table " + chain + "; `tally tables` lists them"};
+      return {missing_table, advice::no_chain_table,
+              "the mesh has no table " + chain + "; `tally tables` lists them"};
     if (const auto allowed = builder_.account.require(contracts::permission::read,
                                                       binding_.declared->contract_name());
         !allowed)
-      return {missing_right, allowed.error().context};
-    return {missing_right,
+      return {missing_right, advice::missing_scope, allowed.error().context};
+    return {missing_right, advice::may_not_read,
             account_name() + " may not read " + chain + "; see `tally account explain`"};
   }
 
@@ -175,12 +176,12 @@ private:
 
   first_problem check_firing(const application_trigger& trigger) const {
     const auto subject = "its trigger " + trigger.name + " ";
-    if (!trigger.failed_precondition.empty())
-      return problem{unsafe_trigger, subject + trigger.failed_precondition};
+    if (const auto& why = trigger.failed_precondition)
+      return problem{unsafe_trigger, why->code, subject + why->text};
     for (const auto* shared : binding_.columns())
       if (is_listed(trigger.overwritten, shared->column.name))
         return problem{
-            overwritten_column,
+            overwritten_column, advice::trigger_sets_column,
             subject + "sets the column " + shared->column.name
                 + " in each update, so the value of the chain could not stay; move the column "
                   "to local_columns"};
@@ -213,16 +214,17 @@ private:
     binding_.fires_triggers = !firing.empty();
     if (!silent.empty())
       note("these triggers do not fire for changes of the chain: " + names(silent));
+    const bool needs_grant = !rights.may_act_as_replica && !rights.replica_grant.empty();
     if (builder_.file.reads_log() && !firing.empty()) // L9
-      return problem{log_unusable,
-                     "these triggers would fire for changes of the chain, and the log cannot "
-                     "take back what they do: "
-                         + names(firing)
-                         + (rights.may_act_as_replica || rights.replica_grant.empty()
-                                ? ". Enable them without ALWAYS or REPLICA, or use triggers "
-                                  "for the capture"
-                                : ". An administrator can switch them off for us: "
-                                      + rights.replica_grant.text())};
+      return problem{
+          log_unusable, needs_grant ? advice::triggers_need_grant : advice::replica_triggers,
+          "these triggers would fire for changes of the chain, and the log cannot "
+          "take back what they do: "
+              + names(firing)
+              + (!needs_grant ? ". Enable them without ALWAYS or REPLICA, or use triggers "
+                                "for the capture"
+                              : ". An administrator can switch them off for us: "
+                                    + rights.replica_grant.text())};
     if (unlisted.empty()) {
       if (!firing.empty())
         note("these triggers fire for changes of the chain: " + names(firing));
@@ -231,7 +233,7 @@ private:
     out_.unlisted_triggers[name_].assign(firing.begin(), firing.end());
     const auto consent = "triggers = [" + join(firing, text::json_quoted) + "]";
     if (!can_be_silenced)
-      return problem{unlisted_triggers,
+      return problem{unlisted_triggers, advice::unlisted_triggers,
                      "these triggers must fire for changes of the chain: " + names(unlisted)
                          + ". If they may, ",
                      consent};
@@ -270,12 +272,13 @@ private:
     const auto& table = binding_.table;
     const bool is_ours = state().role == table_role::mirror, exists = !table.columns.empty();
     if (exists && (!is_ours || !table.has_mark || table.is_foreign))
-      return problem{foreign_table, "this table exists, and a mirror would replace its rows; "
-                                    "choose another name, or direction = \"both\""};
+      return problem{foreign_table, advice::mirror_name_taken,
+                     "this table exists, and a mirror would replace its rows; "
+                     "choose another name, or direction = \"both\""};
     for (const auto& reference : catalog_.foreign_keys)
       if (reference.parent_table == table.sql_name)
         return problem{
-            dependent_object,
+            dependent_object, advice::mirror_is_referenced,
             "the foreign key " + reference.name
                 + " refers to it, and a mirror loses rows without asking; drop that key"};
     if (auto found = check_triggers()) return found;
@@ -287,7 +290,7 @@ private:
     }
     bind_all_fields();
     if (key_columns(binding_).size() != binding_.declared->key.size())
-      return problem{key, "a field of its key is hidden"};
+      return problem{key, advice::hidden_key, "a field of its key is hidden"};
     register_as(table_role::mirror);
     return plan_mirror_definition();
   }
@@ -307,9 +310,10 @@ private:
       if (const auto* present = table.find(shared.column.name);
           present != nullptr && present->is_in_view && !(keeps_key && keeps_type(shared))) {
         empty_mirror();
-        return problem{dependent_object, "a view keeps its column " + present->name
-                                             + " from following the contract; drop the view, "
-                                               "and create it again afterwards"};
+        return problem{dependent_object, advice::mirror_in_view,
+                       "a view keeps its column " + present->name
+                           + " from following the contract; drop the view, "
+                             "and create it again afterwards"};
       }
     if (keeps_key) {
       plan_mirror_columns(sql_, binding_, out_);
@@ -331,7 +335,7 @@ private:
     if (binding_.declared == nullptr) return unreadable();
     if (auto found = check_rights()) return found;
     if (!exists && (!binding_.receives || binding_.settings.columns.empty() || was_loaded()))
-      return problem{missing_table,
+      return problem{missing_table, advice::no_local_table,
                      builder_.file.kafka
                          ? "Kafka has no event in " + builder_.file.kafka->topic_of(name_)
                          : "there is no such table"};
@@ -342,8 +346,9 @@ private:
     if (auto found = bind_columns(builder_, binding_, exists)) return found;
     if (auto found = binding_.is_written() ? check_triggers() : std::nullopt) return found;
     if (binding_.sends_by_log && has_declared_key()) // R7.10
-      return problem{log_unusable, "no index enforces its key, and only triggers let us find "
-                                   "two rows with the same one"};
+      return problem{log_unusable, advice::unenforced_key,
+                     "no index enforces its key, and only triggers let us find "
+                     "two rows with the same one"};
     if (auto found = binding_.sends_by_log ? check_for_log(builder_, binding_) : std::nullopt)
       return found;
     if (auto found = builder_.file.has_state_file() ? std::nullopt : plan_serials())
@@ -361,7 +366,8 @@ private:
 
   first_problem check_scope(contracts::permission needed) const {
     const auto allowed = builder_.account.require(needed, binding_.declared->contract_name());
-    return allowed ? first_problem() : problem{missing_right, allowed.error().context};
+    return allowed ? first_problem()
+                   : problem{missing_right, advice::missing_scope, allowed.error().context};
   }
 
   first_problem check_rights() {
@@ -374,20 +380,23 @@ private:
     if (binding_.settings.sends() && !covered_in_part(declared.storers, actor)) {
       const auto text = account_name() + " may not store in " + binding_.settings.chain;
       if (!binding_.receives)
-        return problem{missing_right, text + "; see `tally account explain`"};
+        return problem{missing_right, advice::may_not_store,
+                       text + "; see `tally account explain`"};
       out_.inventory.push_back(name_ + ": " + text
                                + ", so changes of the application are refused");
     }
     if (binding_.settings.receives() && !binding_.receives) return unreadable();
     if (binding_.settings.on_conflict != conflict_rule::local
         && !covered_in_part(declared.readers, actor))
-      return problem{missing_right, unreadable().cause
-                                        + ". Without this right, old values cannot be checked: "
-                                          "set on_conflict = \"local\""};
-    if (binding_.is_written() && !catalog_.rights.failed_precondition.empty())
-      return problem{missing_right, catalog_.rights.failed_precondition};
+      return problem{missing_right, advice::unchecked_conflicts,
+                     unreadable().cause
+                         + ". Without this right, old values cannot be checked: "
+                           "set on_conflict = \"local\""};
+    if (const auto& why = catalog_.rights.failed_precondition; why && binding_.is_written())
+      return problem{missing_right, why->code, why->text};
     if (!catalog_.rights.hidden_constraints.empty())
-      return problem{missing_right, catalog_.rights.hidden_constraints};
+      return problem{missing_right, advice::hidden_constraints,
+                     catalog_.rights.hidden_constraints};
     return {};
   }
 
@@ -395,22 +404,23 @@ private:
     const auto& table = binding_.table;
     if (const auto& known = state().sql_name; // for a topic, K11 applies
         !builder_.file.kafka && !known.empty() && known != table.sql_name.text())
-      return problem{foreign_table, "this name meant " + known + ", and now means "
-                                        + table.sql_name.text() + "; rename one of them"};
+      return problem{foreign_table, advice::name_changed_meaning,
+                     "this name meant " + known + ", and now means " + table.sql_name.text()
+                         + "; rename one of them"};
     if (const auto& grant = binding_.is_written() ? table.write_grant : table.read_grant;
         !grant.empty() && was_loaded() && (!binding_.receives || state().receives_from)) {
       out_.later_grants.insert(grant);
-      return problem{missing_grant,
+      return problem{missing_grant, advice::lost_grant,
                      "the user of the database has lost a right; an administrator can run: "
                          + grant.text()};
     }
-    if (!table.failed_precondition.empty())
-      return problem{unsupported_table, table.failed_precondition};
+    if (const auto& why = table.failed_precondition)
+      return problem{unsupported_table, why->code, why->text};
     if (const auto& functions = table.foreign_functions; // R5.1
         !std::ranges::all_of(functions,
                              std::bind_front(is_listed, binding_.settings.functions))) {
       out_.unlisted_functions[name_] = functions;
-      return problem{unlisted_functions,
+      return problem{unlisted_functions, advice::unlisted_functions,
                      "it uses functions of another user, who could act as this account through "
                      "them. If you trust that user, ",
                      "functions = [" + join(functions, text::json_quoted) + "]"};
@@ -424,7 +434,7 @@ private:
       if (binding_.settings.sends() && !sql_.traits.captures_cascades
           && reference.child_table == table.sql_name && reference.acts()
           && !is_captured(reference.parent_table))
-        return problem{dependent_object,
+        return problem{dependent_object, advice::uncaptured_cascade,
                        "its foreign key " + reference.name
                            + " changes rows without firing triggers; share "
                            + reference.parent_table.text()
@@ -445,7 +455,7 @@ private:
     if (builder_.state.is_set_up() && binding_.settings.sends() && is_by_name)
       builder_.record(name_, table_events::columns_doubted{cause});
     builder_.note_schema_change(name_, cause);
-    return problem{doubted_columns,
+    return problem{doubted_columns, advice::doubted_columns,
                    cause + ", so it waits for `tally sync accept " + builder_.file.path + "`"};
   }
 
@@ -462,9 +472,10 @@ private:
       if (table.find(column) != nullptr) continue;
       if (column.size() > max_postgresql_name_bytes
           && sql_.traits.product == database::product::postgresql)
-        return problem{mapping, "PostgreSQL would shorten the name of the column " + column
-                                    + "; create the table yourself, with a column named "
-                                    + field + ", or with a shorter name and a `map`"};
+        return problem{mapping, advice::long_column_name,
+                       "PostgreSQL would shorten the name of the column " + column
+                           + "; create the table yourself, with a column named " + field
+                           + ", or with a shorter name and a `map`"};
       added.fields.push_back(with_adopted_column(sql_, declared, *declared.find_field(field)));
       added.fields.back().column.name = column;
     }
@@ -503,11 +514,12 @@ private:
       const auto& column = shared->column;
       if (!column.is_serial) continue;
       if (!agreed)
-        return problem{serial_keys, "it generates keys, and serial_keys in the contract has no "
-                                    "range for "
-                                        + node + "; propose a version with one"};
+        return problem{serial_keys, advice::no_key_range,
+                       "it generates keys, and serial_keys in the contract has no "
+                       "range for "
+                           + node + "; propose a version with one"};
       if (agreed->step > 1 && agreed != builder_.file.range)
-        return problem{serial_keys,
+        return problem{serial_keys, advice::unaccepted_key_range,
                        "the contract gives this database a range of keys; to agree, run `tally "
                        "sync accept "
                            + builder_.file.path + "`, or add this to [database]: serial_step = "
@@ -524,8 +536,8 @@ private:
 
   first_problem plan_generator(const local_column& column, serial_range range) {
     auto serial = sql_.plan_serial(column, range);
-    if (!serial.failed_precondition.empty())
-      return problem{serial_keys, serial.failed_precondition};
+    if (const auto& why = serial.failed_precondition)
+      return problem{serial_keys, why->code, why->text};
     if (!serial.grant.empty()) { // a table that is running goes on without it
       (state().role != table_role::none ? out_.later_grants : out_.grants).insert(serial.grant);
       binding_.range.reset();

@@ -35,8 +35,8 @@ result<std::optional<stream_position>> position_on_chain(chain_view& chain,
 }
 
 error foreign_position(const chain_view& chain, const std::string& stream) {
-  return make_error(
-      errc::bad_config,
+  return advised_error(
+      errc::bad_config, advice::foreign_position,
       "another program has written the position " + stream + " of " + chain.self.account
           + "; run `tally sync remove --force` for this file, and give it another name");
 }

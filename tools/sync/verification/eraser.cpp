@@ -207,7 +207,7 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
   if (trail.state == finding::in_doubt && has_values)
     return stays(row, present,
                  "the row with this key can be a new one; first resolve what is refused");
-  if (has_values && !may_write)
+  if (has_values && !may_write) // advice::erasure_without_event; only its text is stored
     return stays(
         row, present,
         request_to_application(row, binding)

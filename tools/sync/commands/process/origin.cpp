@@ -69,10 +69,11 @@ error origin_check::copy_error() const {
                    : recorded_ && recorded_->location == here_.location && !is_known_copy_
                        ? std::string("a copy of this database has run since this one did")
                        : std::string("this database is a copy, or runs beside one");
-  return make_error(errc::bad_config, why
-                                          + ", so it sends nothing; if it is the real one, "
-                                            "stop the other, and run `tally sync promote "
-                                          + file_->path + "`");
+  return advised_error(errc::bad_config, advice::database_is_copy,
+                       why
+                           + ", so it sends nothing; if it is the real one, "
+                             "stop the other, and run `tally sync promote "
+                           + file_->path + "`");
 }
 
 /// A new file of the state has recorded nothing, but the node can know a rival all the same.
@@ -135,8 +136,9 @@ result<std::uint64_t> origin_check::waiting_at_other_host() const {
 
 result<void> origin_check::promote() {
   if (instance_.empty())
-    return make_error(errc::not_found,
-                      "this database is not set up; run `tally sync run " + file_->path + "`");
+    return advised_error(errc::not_found, advice::not_set_up,
+                         "this database is not set up; run `tally sync run " + file_->path
+                             + "`");
   TALLYMESH_TRY(const auto last, ask_node());
   if (last.sender && last.sender->location != here_.location
       && last.sender->state != last_sender::activity::ended)

@@ -257,10 +257,11 @@ private:
       auto done = carry_out(step);
       if (!done
           && (done.error().code == errc::unavailable || done.error().code == errc::forbidden))
-        return make_error(errc::unavailable,
-                          done.error().context
-                              + "; an administrator can do the set-up with `tally sync check "
-                              + file_.path + " --sql`");
+        return advised_error(
+            errc::unavailable, advice::set_up_refused,
+            done.error().context
+                + "; an administrator can do the set-up with `tally sync check " + file_.path
+                + " --sql`");
       if (!done) return done;
       if (step.action == set_up_step::kind::our_tables)
         TALLYMESH_CHECK(process_lock::extend_to_tables(file_, local_));
@@ -278,8 +279,8 @@ private:
     TALLYMESH_TRY(const auto state, local_.state());
     if (!plan_.keeps_lost_rows) return {};
     if (!plan_.with_load.empty())
-      return make_error(
-          errc::conflict,
+      return advised_error(
+          errc::conflict, advice::mirrors_with_lost_rows,
           "mirrors must be changed, but can have rows that a recovery has lost; save "
           "them, and run `tally sync discard "
               + file_.path + " --lost`");

@@ -43,6 +43,13 @@ json::value number_or_null(std::optional<std::uint64_t> number) {
   return number ? json::value(*number) : json::value();
 }
 
+json::array preconditions_json(const std::vector<advised_text>& failed) {
+  json::array all;
+  for (const auto& [code, text] : failed)
+    all.push_back(json::object{{"code", name_of(code)}, {"text", text}});
+  return all;
+}
+
 std::string finding_text(const health_finding& finding, const health_evidence& evidence) {
   using enum health_finding::kind;
   const auto text_of = [](std::uint64_t ms) {
@@ -153,6 +160,7 @@ json::object status_json(const settings& file, const status& now,
   auto& expired = out["expired_transactions"].emplace_array();
   for (const auto& [account, id] : now.expired)
     expired.push_back(json::object{{"account", account}, {"id", id}});
+  out["failed_preconditions"] = preconditions_json(now.failed_preconditions);
   out["statements"] = json_list(texts_of(now.remedies));
   out["notes"] = json_list(now.notes);
   return out;
@@ -219,17 +227,22 @@ void print_summary(const settings& file, const status& now, const health_evidenc
               << '\n';
 }
 
-/// Prints each command with its effect as a comment.
+/// Prints each command with its effect as a comment. `argument` follows its options.
 void print_commands(const settings& file, std::string_view title,
-                    const std::vector<std::array<std::string, 3>>& commands) {
+                    const std::vector<advice>& codes, const std::string& argument = {}) {
+  std::vector<advised_command> commands;
   std::size_t width = 0;
-  for (const auto& [name, options, effect] : commands)
-    width = std::max(width, name.size() + options.size());
+  for (const auto code : codes) {
+    const auto* found = std::ranges::find(advised_commands, code, &advised_command::code);
+    TALLYMESH_INVARIANT(found != std::end(advised_commands));
+    commands.push_back(*found);
+    width = std::max(width, found->name.size() + found->options.size());
+  }
   std::vector<std::string> lines;
-  for (const auto& [name, options, effect] : commands)
-    lines.push_back("tally sync " + name + " " + file.path + options
-                    + std::string(width - name.size() - options.size(), ' ') + "   # "
-                    + effect);
+  for (const auto& [code, name, options, effect] : commands)
+    lines.push_back("tally sync " + std::string(name) + " " + file.path + std::string(options)
+                    + argument + std::string(width - name.size() - options.size(), ' ')
+                    + "   # " + std::string(effect));
   print_lines(title, lines);
 }
 
@@ -270,8 +283,7 @@ void print_overruling(const settings& file, const status& now) {
     auto row = stuck.name;
     row[stuck.key.table.size()] = '=';
     return print_commands(file, "if this database is right, and not the chain:",
-                          {{"verify", " --repair-from local --row " + shell_word(row),
-                            "replace or delete that row on the chain"}});
+                          {advice::overrule_chain}, shell_word(row));
   }
 }
 
@@ -280,14 +292,12 @@ void print_chain_deletes(const settings& file, const status& now) {
   print_stuck_rows(now, inbox_status::referenced,
                    "deleted on the chain, but other rows depend on them:");
   const auto count = now.count(inbox_status::paused) + now.count(inbox_status::referenced);
-  std::vector<std::array<std::string, 3>> commands;
-  if (count > now.referenced.beyond_retry)
-    commands.push_back({"retry", " --deletes --from chain", "delete them here too"});
+  std::vector<advice> commands;
+  if (count > now.referenced.beyond_retry) commands.push_back(advice::confirm_chain_deletes);
   if (now.referenced.emptied > 0)
-    commands.push_back(
-        {"discard", " --deletes --from chain", "keep them here; the erased ones stay empty"});
+    commands.push_back(advice::discard_erased_deletes);
   else if (count > now.referenced.erased)
-    commands.push_back({"discard", " --deletes --from chain", "keep them here"});
+    commands.push_back(advice::discard_chain_deletes);
   print_commands(file,
                  "the chain has deleted " + counted(count, "row that is", "rows that are")
                      + " still here:",
@@ -356,21 +366,23 @@ void print_plan(const settings& file, const plan& planned, const invocation& arg
   for (const auto* steps : {&planned.set_up, &planned.with_load, &planned.after_load})
     for (const auto& step : *steps)
       if (!step.description.empty()) descriptions.push_back(step.description);
-  std::vector<std::string> failed_preconditions, notes = planned.inventory;
-  std::ranges::transform(planned.problems, std::back_inserter(failed_preconditions),
-                         &problem::text);
+  std::vector<advised_text> failed_preconditions;
+  for (const auto& found : planned.problems)
+    failed_preconditions.push_back({found.code, found.text()});
+  auto notes = planned.inventory;
   append(notes, planned.notes);
   append(notes, planned.inexact_columns);
   for (const auto& grant : planned.grants)
     failed_preconditions.push_back(
-        "an administrator must run this, or all of `tally sync check " + file.path
-        + " --sql`: " + grant.text());
+        {advice::missing_grants, "an administrator must run this, or all of `tally sync check "
+                                     + file.path + " --sql`: " + grant.text()});
   for (const auto& [table, changes] : planned.schema_changes)
     notes.push_back(table + ": " + changes);
   if (args.json())
-    return print_json(json::object{{"steps", json_list(descriptions)},
-                                   {"notes", json_list(notes)},
-                                   {"failed_preconditions", json_list(failed_preconditions)}});
+    return print_json(
+        json::object{{"steps", json_list(descriptions)},
+                     {"notes", json_list(notes)},
+                     {"failed_preconditions", preconditions_json(failed_preconditions)}});
   std::vector<std::vector<cell>> lines;
   for (const auto& binding : planned.tables)
     lines.push_back({binding.settings.local,
@@ -382,7 +394,9 @@ void print_plan(const settings& file, const plan& planned, const invocation& arg
     print_table(std::cout, {{"database"}, {""}, {"chain"}, {"columns", true}}, lines);
   print_lines("`tally sync run` will:", descriptions);
   print_lines("notes:", notes);
-  print_lines(painted(colour::red, "in the way:"), failed_preconditions);
+  std::vector<std::string> texts;
+  std::ranges::transform(failed_preconditions, std::back_inserter(texts), &advised_text::text);
+  print_lines(painted(colour::red, "in the way:"), texts);
   if (descriptions.empty() && failed_preconditions.empty())
     std::cout << "\nthe database is set up\n";
 }
@@ -400,23 +414,18 @@ void print_status(const settings& file, const status& now, const health_evidence
     print_values(stuck);
   }
   if (now.count(entry_status::refused) + now.count(entry_status::conflict) > 0) {
-    std::vector<std::array<std::string, 3>> commands{
-        {"retry", " NUMBER", "the cause is gone"},
-        {"retry", " NUMBER --keep-local", "in a conflict, the changed fields win"},
-        {"retry", " NUMBER --overwrite", "all fields of the local row win"},
-        {"discard", " NUMBER", "give the change up"}};
+    std::vector<advice> commands{advice::retry_entry, advice::retry_keeping_local,
+                                 advice::retry_overwriting, advice::discard_entry};
     if (now.count(entry_status::conflict) == 0) commands.erase(commands.begin() + 1);
     if (now.count(entry_status::refused) > 0 && !file.reads_log())
-      commands.insert(commands.begin() + 1, {"retry", " NUMBER --corrected",
-                                             "the application has corrected the row"});
+      commands.insert(commands.begin() + 1, advice::retry_corrected);
     print_commands(file, "for each entry:", commands);
   }
   if (const auto count = now.count(entry_status::paused); count > 0)
     print_commands(file,
                    "this database has deleted " + counted(count, "row that is", "rows that are")
                        + " still on the chain:",
-                   {{"retry", " --deletes --from local", "delete them for all organisations"},
-                    {"discard", " --deletes --from local", "keep them on the chain"}});
+                   {advice::confirm_local_deletes, advice::discard_local_deletes});
   std::vector<std::string> expired;
   for (const auto& [account, id] : now.expired)
     expired.push_back(id + " of " + account);
@@ -442,35 +451,28 @@ void print_status(const settings& file, const status& now, const health_evidence
         file,
         "a recovery has lost blocks, and the mirrors may have the last copy of their rows; "
         "they get only erasures until you have saved what you need:",
-        {{"verify", "", "lists the rows that differ from the chain"},
-         {"discard", " --lost", "loads the mirrors from the chain"}});
+        {advice::list_lost_rows, advice::discard_lost_rows});
   for (const auto& [table, why] : now.unverified) {
     const auto title = printable(table + " may differ from the chain: " + why);
     if (!now.is_loaded)
-      print_commands(file, title, {{"run", "", "does that"}});
+      print_commands(file, title, {advice::finish_load});
     else if (!file.connection.empty())
-      print_commands(file, title, {{"verify", "", "lists the differences"}});
+      print_commands(file, title, {advice::list_differences});
     else
       print_commands(file,
                      title
                          + ". Let the connector take a blocking snapshot of it, or give "
                            "[database] a connection and compare:",
-                     {{"verify", "", "lists the differences"},
-                      {"verify", " --accept", "stops this report"}});
+                     {advice::list_differences, advice::end_suspicion});
   }
   if (now.schema_changes.empty()) return;
   std::vector<std::string> changes;
   for (const auto& [table, text] : now.schema_changes)
     changes.push_back(table + ": " + text);
   print_lines("the schema has changed, and not all is shared:", changes);
-  std::vector<std::array<std::string, 3>> commands{
-      {"accept", "", "shares what the contract has"},
-      {"accept", " --except NAME", "keeps a table or TABLE.COLUMN local"}};
-  if (!file.adopted.empty())
-    commands.insert(commands.begin(), {"draft", "", "writes the next version of the contract"});
-  if (!file.joined.empty())
-    commands.push_back(
-        {"accept", " --create", "only if no migration will add what is missing"});
+  std::vector<advice> commands{advice::accept_schema, advice::accept_except};
+  if (!file.adopted.empty()) commands.insert(commands.begin(), advice::draft_contract);
+  if (!file.joined.empty()) commands.push_back(advice::accept_creating);
   print_commands(file,
                  file.joined.empty()
                      ? "next:"
@@ -564,10 +566,10 @@ void print_comparisons(const settings& file, const std::vector<verified_table>& 
                         "changes none of your own rows in the database\n"
                       : "\n");
   } else {
-    std::vector<std::array<std::string, 3>> commands;
-    if (receives) commands.push_back({"verify", " --repair-from chain", "change the database"});
-    if (sends) commands.push_back({"verify", " --repair-from local", "change the chain"});
-    commands.push_back({"verify", " --accept", "leave both as they are"});
+    std::vector<advice> commands;
+    if (receives) commands.push_back(advice::repair_database);
+    if (sends) commands.push_back(advice::repair_chain);
+    commands.push_back(advice::accept_differences);
     print_commands(file, "name the side that is right:", commands);
   }
 }
@@ -607,9 +609,7 @@ void print_copies(const settings& file, const std::vector<stored_copy>& copies,
   if (total > copies.size())
     std::cout << "and " << grouped(total - copies.size())
               << " older ones, which -o json lists\n";
-  print_commands(file, "to restore them:",
-                 {{"undo", " COPY...", "these"},
-                  {"undo", " --since COPY", "this one and all newer ones"}});
+  print_commands(file, "to restore them:", {advice::undo_copies, advice::undo_since});
 }
 
 void print_restored(const settings& file, const restored_copies& result,
@@ -626,8 +626,8 @@ void print_restored(const settings& file, const restored_copies& result,
   std::cout << "restored " << counted(result.restored, "row", "rows") << " in the database\n";
   print_lines("not restored:", lines);
   if (result.restored > 0)
-    print_commands(file, "nothing was sent. If the chain is to have them too:",
-                   {{"verify", " --repair-from local", "sends the rows that differ"}});
+    print_commands(
+        file, "nothing was sent. If the chain is to have them too:", {advice::send_restored});
 }
 
 } // namespace tallymesh::tally::sync

@@ -52,6 +52,7 @@ struct status {
   waiting_deletes local_deletes, chain_deletes;
   std::map<std::string, std::string> unverified;     ///< tables that may differ, and why
   std::map<std::string, std::string> schema_changes; ///< see plan
+  std::vector<advised_text> failed_preconditions;
   statements remedies;          ///< they let rows arrive, and break no migration (R3.4)
   bool keeps_lost_rows = false; ///< see sync_state
   std::map<std::string, std::string> idle_writers; ///< of other organisations

@@ -9,11 +9,11 @@ namespace tallymesh::tally::sync {
 namespace {
 
 error needs_promotion(const settings& file, const std::string& why) {
-  return make_error(errc::bad_config,
-                    why
-                        + ", so it sends nothing. If its rows are to replace those of the "
-                          "chain and of all partners, run `tally sync promote "
-                        + file.path + "`");
+  return advised_error(errc::bad_config, advice::other_log,
+                       why
+                           + ", so it sends nothing. If its rows are to replace those of the "
+                             "chain and of all partners, run `tally sync promote "
+                           + file.path + "`");
 }
 
 error older_log(const settings& file) {

@@ -59,8 +59,8 @@ progress_in(streaming::positions texts, const plan& planned,
   for (const auto& partition : partitions) {
     const auto& text = texts[stream_of(planned, partition)];
     if (!all.emplace_back(debezium::partition_progress::from_text(text)) && !text.empty())
-      return make_error(
-          errc::bad_config,
+      return advised_error(
+          errc::bad_config, advice::foreign_topic_position,
           "another program has written the position of " + partition.to_text()
               + "; run `tally sync remove --force` for this file, and give it another name");
   }

@@ -57,10 +57,10 @@ public:
     const bool has_sent = known != known_start.on_chain.end();
     const bool has_moved = has_sent && known->second != cluster;
     if (has_moved && state.promoted_at != known->second)
-      return make_error(errc::bad_config,
-                        "the chain has got these topics from another cluster of Kafka, so "
-                        "nothing is sent. If this one replaces it, run `tally sync promote "
-                            + file_.path + "`");
+      return advised_error(errc::bad_config, advice::other_cluster,
+                           "the chain has got these topics from another cluster of Kafka, so "
+                           "nothing is sent. If this one replaces it, run `tally sync promote "
+                               + file_.path + "`");
     has_lost_rows_ = known_start.has_lost_rows;
     lost_since_ = known_start.lost_since;
     TALLYMESH_TRY(auto earlier, known_start.before_lost_rows && !has_moved

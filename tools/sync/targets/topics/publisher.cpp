@@ -173,8 +173,8 @@ public:
   result<void> run() {
     TALLYMESH_CHECK(open());
     if (const auto lost = topics_with_lost_blocks(); !lost.empty())
-      return make_error(
-          errc::conflict,
+      return advised_error(
+          errc::conflict, advice::topics_with_lost_rows,
           "a recovery has lost blocks, and these topics may have the last copy of "
           "their changes: "
               + joined(lost) + ". Save what you need, and run `tally sync discard " + file_.path
