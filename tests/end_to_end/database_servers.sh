@@ -29,7 +29,8 @@ start_postgresql() {
     expect 0 "${as_server[@]}" "$postgres_bin/initdb" -D "$data" -U tally -A trust -E UTF8 --no-sync
     printf '%s\n' 'wal_level = logical' 'max_slot_wal_keep_size = 1GB' >> "$data/postgresql.conf"
   fi
-  "${as_server[@]}" "$postgres_bin/postgres" -D "$data" -k "$data" -h "${PGPORT:+127.0.0.1}" -F > "$data.log" 2>&1 &
+  # A test can put locales of its own there.
+  LOCPATH=$scratch/locales "${as_server[@]}" "$postgres_bin/postgres" -D "$data" -k "$data" -h "${PGPORT:+127.0.0.1}" -F > "$data.log" 2>&1 &
   postgresql_pid=$!
   background+=($!)
   within "$deadline_s" "$postgres_bin/pg_isready" -q -h "$data" -U tally -d postgres

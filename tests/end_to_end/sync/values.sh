@@ -25,6 +25,22 @@ a_key_that_the_encoding_lacks_holds_up_only_its_row() {
   db_gives 'select id from marks order by id' b é
 }
 
+scenario money_is_shared_only_with_two_decimals postgresql
+money_is_shared_only_with_two_decimals() {
+  mkdir -p "$scratch/locales"
+  lines LC_MONETARY 'currency_symbol "Y"' 'mon_decimal_point "."' 'frac_digits 0' 'END LC_MONETARY' > yen
+  expect 1 localedef -c -i ./yen "$scratch/locales/yen" # it warns of all that is missing
+  db "alter database erp set lc_monetary = 'yen'"
+  db 'create table orders (id varchar(8) primary key, amount money)'
+  db "insert into orders values ('a', 123)"
+  init 1 --both-ways orders=trade.orders
+  on 2 run --once
+  status_advises money_decimals 'decimals in the locale' 'change its type to numeric'
+  db 'alter table orders alter column amount type numeric(9,2)'
+  once
+  both_give 'select amount from orders' 123.00
+}
+
 scenario a_conflict_with_a_value_that_the_encoding_lacks_is_shown postgresql mariadb
 a_conflict_with_a_value_that_the_encoding_lacks_is_shown() {
   is mariadb || use_narrow_encoding

@@ -640,7 +640,22 @@ private:
            .identity = row["column_id"],
            .is_always_numbered = row.is_true("is_always_numbered")});
       table.definition = row["column_id"].substr(0, row["column_id"].rfind(' ') + 1);
+      TALLYMESH_CHECK(check_money(session, table.columns.back()));
     }
+    return {};
+  }
+
+  /// A value of the type money is an integer, and the locale of each session decides where its
+  /// decimal point is. We read and write it in the locale C, which has two decimals. In a
+  /// database with yen, 1,234 would then become 12.34, so such a column cannot be shared.
+  result<void> check_money(database::session& session, local_column& column) const {
+    if (column.base_type != "money" && column.base_type != "money[]") return {};
+    TALLYMESH_TRY(const auto rows, rows_of(session, fill("describe_money")));
+    if (const auto& money = rows.at(0); money.number("decimals") != 2)
+      column.failed_precondition =
+          advised_text{advice::money_decimals,
+                       "has " + money["decimals"] + " decimals in the locale " + money["locale"]
+                           + ", but would be shared with 2; change its type to numeric"};
     return {};
   }
 

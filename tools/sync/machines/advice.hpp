@@ -30,6 +30,7 @@ namespace tallymesh::tally::sync {
   X(no_such_field) X(invalid_mapping) X(irreversible_mapping) X(encrypted_constant)            \
   X(personal_constant) X(mapped_row_id) X(long_column_name) X(unsuitable_type)                 \
   X(missing_time_zone) X(unerasable_column) X(unmapped_key) X(key_not_unique) X(inexact_key)   \
+  X(money_decimals)                                                                            \
   /* The log */                                                                                \
   X(no_log) X(log_encoding) X(standby_server) X(wal_level) X(synchronous_standbys)             \
   X(no_room_for_slot) X(unlimited_log) X(no_logical_messages) X(publication_refuses_writes)    \

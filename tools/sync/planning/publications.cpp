@@ -155,11 +155,6 @@ first_problem check_for_log(plan_builder& builder, const table_binding& binding)
   using enum problem::kind;
   const auto& log = builder.input.catalog.log;
   if (auto found = check_writers(binding)) return found;
-  for (const auto* shared : binding.columns())
-    if (const auto& why = shared->column.failed_precondition)
-      return problem{type, why->code,
-                     "its column " + shared->column.name + " " + why->text
-                         + ". Or do not share it"};
   if (!log.tables.contains(binding.table.sql_name))
     return {}; // it is in Kafka, or still to be created
   const auto& table = log.tables.at(binding.table.sql_name);

@@ -344,6 +344,11 @@ private:
     if (auto found = !exists || state().is_created ? plan_created_table() : std::nullopt)
       return found;
     if (auto found = bind_columns(builder_, binding_, exists)) return found;
+    for (const auto* shared : binding_.columns())
+      if (const auto& why = shared->column.failed_precondition)
+        return problem{type, why->code,
+                       "its column " + shared->column.name + " " + why->text
+                           + ". Or do not share it"};
     if (auto found = binding_.is_written() ? check_triggers() : std::nullopt) return found;
     if (binding_.sends_by_log && has_declared_key()) // R7.10
       return problem{log_unusable, advice::unenforced_key,

@@ -136,6 +136,12 @@ where relkind = 'S' and relname = parts[cardinality(parts)]
   and nspname::text = any(case when cardinality(parts) = 1 then {schemas} else array[parts[cardinality(parts) - 1]] end)
 order by array_position({schemas}, nspname::text) limit 1
 
+-- name: describe_money
+-- With the locale that our session had before it chose C, which it then has again.
+select locale, scale(amount) as decimals, set_config('lc_monetary', 'C', true)
+from (select reset_val as locale, ('1' || left(set_config('lc_monetary', reset_val, true), 0))::money::numeric as amount
+  from pg_settings where name = 'lc_monetary' offset 0) in_locale
+
 -- name: describe_indexes
 -- One row for each part of each index.
 select i as place, relname as name, indisprimary as is_primary,
