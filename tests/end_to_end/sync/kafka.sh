@@ -83,6 +83,7 @@ scenario repeats_of_a_producer_change_nothing sqlite
 repeats_of_a_producer_change_nothing() {
   share_topic 3
   out_satisfies '.notes | any(contains("no transaction metadata")) and any(contains("not verified"))'
+  out_satisfies 'has("compared_at") and .compared_at == null'
   changes() {
     binlog_position=100
     emit u 1 "$(named first)"
@@ -122,7 +123,7 @@ the_threads_of_a_snapshot_have_their_own_times() {
   chain_gives 'select count(*) from shop.items' 6
   threads 20 1 2 3 4 6
   once 1
-  out_satisfies '.paused == 1 and .unverified == {} and .skipped == 0'
+  out_satisfies '.paused == 1 and .unverified == {} and .skipped == 0 and .compared_at != null'
   chain_gives "select id from shop.items where name = 'at10'" 5
 }
 

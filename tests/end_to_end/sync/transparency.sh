@@ -111,7 +111,7 @@ a_truncate_is_reported() {
   share_items 3 --capture
   db 'delete from items where id = 1'
   once
-  db_gives 'select count(compared_ms), count(suspicion) from tally_tables' '1|0'
+  db_gives 'select count(shared_ms), count(suspicion) from tally_tables' '1|0'
   db 'truncate items; insert into items values (7, 7, 0, 0)'
   is_reported_until_repaired
   db 'insert into items values (8, 8, 0, 0)'

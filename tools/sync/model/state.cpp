@@ -13,6 +13,7 @@ void each_table_member(auto& state, const auto& visit) {
   visit("chain_table", state.chain);
   visit("sql_name", state.sql_name);
   visit("is_created", state.is_created);
+  visit("shared_ms", state.shared_ms);
   visit("sending", state.sending);
   visit("receiving", state.receiving);
   visit("load_version", state.load_version);

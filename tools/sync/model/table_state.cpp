@@ -14,7 +14,7 @@ void handle(table_state& state, const events::registered& event) {
   state.role = event.role;
   state.sql_name = event.sql_name;
   if (event.role == table_role::mirror || !event.sends) state.chain = event.chain;
-  if (state.verified.compared_ms == 0) state.verified.compared_ms = event.now_ms;
+  if (state.shared_ms == 0) state.shared_ms = event.now_ms;
 }
 
 void handle(table_state& state, const events::created&) { state.is_created = true; }

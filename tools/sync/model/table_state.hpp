@@ -87,7 +87,8 @@ struct verification {
   std::string comparing{}; ///< the same, from the start of that comparison
   std::string skipped{};   ///< keys that no comparison has reached since then
   std::string accepted{};  ///< a word for each difference that a person has accepted
-  std::uint64_t differences = 0, compared_ms = 0;
+  std::uint64_t differences = 0;
+  std::uint64_t compared_ms = 0; ///< 0 until a comparison has ended
   /// Comparisons are numbered as they begin. Those below `first_valid` have been overtaken.
   std::uint64_t comparisons = 0, first_valid = 0;
   std::string fingerprint{};  ///< of the catalog when it was last read
@@ -95,11 +96,6 @@ struct verification {
 
   sync::witness witness{};
 
-  /// Until the first comparison has ended, `compared_ms` is the time at which the table was
-  /// shared. One that runs for a cause has already moved `first_valid`.
-  bool has_been_compared() const {
-    return compared_ms > 0 && first_valid > (comparing.empty() ? 0 : 1);
-  }
   bool operator==(const verification&) const = default;
 };
 
@@ -107,7 +103,8 @@ struct table_state {
   table_role role = table_role::none;
   std::string chain{}; ///< "contract.table": what it follows, or was loaded into
   std::string sql_name{};
-  bool is_created = false; ///< by us, for the application
+  bool is_created = false;     ///< by us, for the application
+  std::uint64_t shared_ms = 0; ///< since when it is in the file
 
   sending_phase sending = sending_phase::none;
 

@@ -8,7 +8,7 @@
 -- One row for each shared table. model/state.hpp explains the columns.
 {create_service_table} {tally_tables} (
   local_table {name_text} primary key, role varchar(16), chain_table varchar(200), sql_name {long_text},
-  is_created smallint,
+  is_created smallint, shared_ms bigint,
   sending varchar(16), receiving varchar(16), receives_from bigint, first_load bigint, missed_since bigint, load_version varchar(32),
   suspicion {long_text}, comparing {long_text}, skipped {long_text}, differences bigint, accepted {long_text},
   compared_ms bigint, comparisons bigint, first_valid bigint,

@@ -132,8 +132,9 @@ std::vector<const table_binding*> tables_to_compare(const settings& file, const 
     if (binding.sends_by_log
         && state.table(binding.settings.local).sending != sending_phase::live)
       continue;
-    const auto& verified = state.table(binding.settings.local).verified;
-    const auto last_ms = verified.compared_ms;
+    const auto& table = state.table(binding.settings.local);
+    const auto& verified = table.verified;
+    const auto last_ms = verified.compared_ms > 0 ? verified.compared_ms : table.shared_ms;
     const bool is_time = now_ms >= last_ms + retry_ms;
     const bool has_cause =
         !verified.suspicion.empty()

@@ -31,7 +31,7 @@ private:
   void add_table(const table_settings& table, const verification& verified) {
     table_condition plain{
         .table = table.chain, .sends = table.sends(), .receives = table.receives()};
-    if (verified.has_been_compared()) plain.compared_ms = verified.compared_ms;
+    if (verified.compared_ms > 0) plain.compared_ms = verified.compared_ms;
     plain_.push_back(plain);
     found_.push_back(plain);
     const auto add = [&](const char* cause) -> table_condition& {
