@@ -310,4 +310,9 @@ result<std::set<row_key>> all_unsent(local_database& local, const plan& planned,
   return keys;
 }
 
+result<std::uint64_t> height_to_compare(local_database& local, std::uint64_t head) {
+  TALLYMESH_TRY(const auto newest, local.number("newest_finished_height"));
+  return std::max(head, newest);
+}
+
 } // namespace tallymesh::tally::sync

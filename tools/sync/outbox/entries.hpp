@@ -53,6 +53,12 @@ result<void> each_unsent_insert(local_database& local, const table_binding& bind
 result<std::set<row_key>> all_unsent(local_database& local, const plan& planned,
                                      std::uint64_t at);
 
+/// The height of the chain with which to compare a table that only sends, within the snapshot
+/// that reads its rows. The entries above that height tell unsent changes from differences.
+/// `run` can have sent and removed some since `head` was read, but it removes none above the
+/// newest that is done.
+result<std::uint64_t> height_to_compare(local_database& local, std::uint64_t head);
+
 /// Sets `state` and `values`. `lock`: the end of a SELECT, or empty. Errors: also refused, if
 /// the key does not fit its columns; overloaded, if the row is locked.
 result<applying::local_row> read_local_row(local_database& local, const table_binding& binding,

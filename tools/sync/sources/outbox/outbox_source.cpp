@@ -41,9 +41,9 @@ public:
 
   result<void> maintain() override {
     TALLYMESH_CHECK(sender_.detect_truncates());
-    // A comparison chooses a height, and then needs the entries above it, to tell unsent
-    // changes from differences. So an entry that this source has finished stays for at least 30
-    // seconds.
+    // An entry that this source has finished stays for at least 30 seconds. A new source
+    // removes the earlier ones at once, or `run --once` never would. Comparisons rely only on
+    // this: no entry goes that is at or above the height of the newest that is done.
     if (const auto now = std::chrono::steady_clock::now(); now >= next_settling_) {
       next_settling_ = now + std::chrono::seconds(30);
       settled_height_ = newest_height_;

@@ -202,6 +202,9 @@ private:
       out_.height =
           binding_.settings.is_mirror() ? state.height : state.local_height.value_or(0);
     if (binding_.settings.sends() && !binding_.sends_by_log) {
+      if (!binding_.receives) {
+        TALLYMESH_TRY(out_.height, height_to_compare(local_, head_));
+      }
       TALLYMESH_TRY(skipped_, all_unsent(local_, plan_, out_.height));
     }
     TALLYMESH_TRY(const auto waiting_rows, options_.with_held

@@ -10,7 +10,8 @@ result<sent_rows> read_sent_rows(const table_binding& binding, local_database& l
   sent_rows rows{row_counts(binding)};
   const auto read = [&]() -> result<void> {
     TALLYMESH_TRY(const auto state, local.state());
-    rows.height = binding.receives ? state.local_height.value_or(0) : head;
+    TALLYMESH_TRY(rows.height, binding.receives ? state.local_height.value_or(0)
+                                                : height_to_compare(local, head));
     TALLYMESH_CHECK(
         local.each_row("read_rows", binding.arguments(sql), [&](database::session::row row) {
           rows.counts.add(binding.read(sql.restored(row["row_json"].value_or(""))).values);
