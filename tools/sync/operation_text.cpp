@@ -201,6 +201,12 @@ sending::receipt receipt_in(const api::result_line& response) {
   using outcome = sending::receipt::outcome;
   sending::receipt receipt{outcome::unknown};
   if (const auto* refused = std::get_if<api::refused_line>(&response)) {
+    // E5: this is no refusal. The operation was executed, and its receipt is lost.
+    if (refused->code == "given_up")
+      return {
+          outcome::forgotten, "outcome_unknown",
+          "it may have taken effect in a block that the mesh has given up; look at the row, "
+          "then discard or retry it"};
     receipt = {outcome_named(refused->code), refused->code, refused->detail};
   } else if (const auto* executed = std::get_if<api::receipt>(&response)) {
     receipt = {executed->result == "no_change" ? outcome::no_change : outcome::done,

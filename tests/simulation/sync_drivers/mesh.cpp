@@ -40,8 +40,10 @@ result<client::http_response> mesh::answer(const std::string& account,
   if (!answered.arrived() && is_post && planned != fault::block_late) make_block();
   if (!answered.arrived()) gateway_->expire(std::chrono::steady_clock::time_point::max());
   if (planned == fault::answer_lost) return lost;
-  const auto& response = answered.get();
-  return client::http_response{response.status, response.content_type, response.body, {}};
+  const auto& given = answered.get();
+  client::http_response response{given.status, given.content_type, given.body, {}};
+  if (on_response) on_response(request, response);
+  return response;
 }
 
 } // namespace tallymesh::sync_drivers

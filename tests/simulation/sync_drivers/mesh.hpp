@@ -26,6 +26,9 @@ public:
   /// Of the operations that were late. Returns the height.
   std::uint64_t make_block();
 
+  /// If set, it sees each response before its client does. It can change it, or do other work.
+  std::function<void(const client::http_request&, client::http_response&)> on_response;
+
 private:
   result<client::http_response> answer(const std::string& account,
                                        const client::http_request& request, fault planned);

@@ -12,24 +12,60 @@ namespace {
 constexpr std::uint64_t day_ms = 86'400'000;
 const std::string empty_mark = " empty";
 
-/// Among the changes of the table that this account has made above a height, finds the newest
+/// The blocks that can have an operation which the outbox has lost by a restore.
+struct blocks_after_backup {
+  std::uint64_t above_height = 0;
+  std::uint64_t since_ms = 0; ///< by the clock of the database, or of this host
+};
+
+/// A time before all these blocks, by the clock of the chain.
+result<std::int64_t> time_before(chain_view& chain, const blocks_after_backup& blocks) {
+  const auto time_ms =
+      std::max<std::int64_t>(static_cast<std::int64_t>(blocks.since_ms) - max_clock_skew_ms, 0);
+  if (blocks.above_height == 0) return time_ms;
+  const auto block = chain.node.block(blocks.above_height);
+  if (block) return std::max(time_ms, block->time_ms);
+  if (needs_archive(block.error()) || is_absent_or_forbidden(block.error())) return time_ms;
+  return block.error();
+}
+
+/// Among the changes of the table that this account has made in these blocks, finds the newest
 /// that satisfies `is_such`, and returns its operation. Empty if there is none among the first
-/// thousands that the node can read now.
+/// thousands.
+///
+/// The node reads ahead, so a page can fail for an old block that we do not need. We then ask
+/// again, with a time at which it stops. If the page still needs the archive, we must wait for
+/// that: to go on could send a change of the restored database a second time. Blocks that the
+/// mesh has given up never come back, so there we search as far as we can.
 result<std::string>
-newest_own_change(chain_view& chain, const std::string& table, std::uint64_t above,
+newest_own_change(chain_view& chain, const std::string& table,
+                  const blocks_after_backup& blocks,
                   const std::function<result<bool>(const api::row_change&)>& is_such) {
   std::optional<std::string> before;
+  std::optional<std::int64_t> since_ms;
   std::string last;
   for (std::int64_t limit = 1, max_limit = 1000, left = 3001; left > 0; limit = max_limit) {
-    const auto page = chain.node.changes(
-        table, {{"author", chain.self.account}, {"limit", limit}, {"before", before}});
-    // A page fails as a whole where it reaches the archive.
-    if (!page && needs_archive(page.error()) && std::exchange(max_limit, 1) > 1) continue;
-    if (!page && (needs_archive(page.error()) || is_absent_or_forbidden(page.error()))) break;
+    const auto page = chain.node.changes(table, {{"author", chain.self.account},
+                                                 {"limit", limit},
+                                                 {"before", before},
+                                                 {"since_ms", since_ms}});
+    if (!page && needs_archive(page.error())) {
+      if (!since_ms) {
+        TALLYMESH_TRY(since_ms, time_before(chain, blocks));
+      } else if (page.error().reason != "given_up") {
+        return make_error(errc::unavailable,
+                          "only old blocks can show whether this database was restored: "
+                              + page.error().context);
+      } else if (std::exchange(max_limit, 1) == 1) {
+        break;
+      }
+      continue;
+    }
+    if (!page && is_absent_or_forbidden(page.error())) break;
     if (!page) return page.error();
     left -= limit;
     for (const auto& change : page->changes) {
-      if (change.height <= above) return std::string();
+      if (change.height <= blocks.above_height) return std::string();
       if (std::exchange(last, change.operation) == change.operation) continue;
       TALLYMESH_TRY(const bool is_found, is_such(change));
       if (is_found) return last;
@@ -104,23 +140,25 @@ result<lost_operations> find_restore(local_database& local, chain_view& chain,
   TALLYMESH_TRY(const auto state, local.state());
   TALLYMESH_TRY(const auto now_ms, local.number("read_clock"));
   TALLYMESH_TRY(const auto known_height, local.number("newest_height"));
+  // An operation that the outbox lacks may only have been removed as old. Normally the search
+  // ends at the newest height in the outbox, before it reaches those. An empty outbox has no
+  // height, so there the age of the operation must tell.
+  const auto removed_through_ms =
+      known_height == 0 ? now_ms - std::min(now_ms, keep_days * day_ms) : 0;
   lost_operations found;
   for (const auto& binding : planned.tables) {
     const auto& table = binding.settings;
     if (!table.sends()) continue;
     const auto is_lost = [&](const api::row_change& change) -> result<bool> {
       const auto created_ms = created_ms_of(change.operation, state.instance);
-      // An operation that the outbox lacks may only have been removed as old. Normally the
-      // search ends at the newest height in the outbox, before it reaches those. An empty
-      // outbox has no height, so there the age of the operation must tell.
-      if (!created_ms || (known_height == 0 && *created_ms + keep_days * day_ms <= now_ms))
-        return false;
+      if (!created_ms || *created_ms <= removed_through_ms) return false;
       TALLYMESH_TRY(const bool is_known,
                     knows_operation(local, change.operation, change.height));
       return !is_known;
     };
-    TALLYMESH_TRY(const auto lost,
-                  newest_own_change(chain, table.chain, known_height, is_lost));
+    const blocks_after_backup blocks{
+        known_height, std::max(removed_through_ms, state.table(table.local).shared_ms)};
+    TALLYMESH_TRY(const auto lost, newest_own_change(chain, table.chain, blocks, is_lost));
     if (!lost.empty() && lost != state.table(table.local).verified.restore_seen)
       found[&binding] = lost;
   }

@@ -10,13 +10,17 @@
 
 namespace tallymesh::tally::sync {
 
+/// E6: by so much, the clock of the database may be ahead of the chain's.
+inline constexpr std::int64_t max_clock_skew_ms = 60'000;
+
 /// After a recovery of the mesh, sends the entries again whose blocks may be lost. They keep
 /// their ids, so none is executed twice. Returns whether there was one.
 result<std::optional<api::recovery>> notice_recovery(local_database& local, chain_view& chain);
 using lost_operations = std::map<const table_binding*, std::string>;
 /// E6: the signs that the database was restored. For each table, an operation of this outbox
 /// that the chain has and the outbox lacks, unless that has been noticed before. No process may
-/// be sending.
+/// be sending. Errors: also unavailable, while such an operation can be in an archive that the
+/// node cannot read.
 result<lost_operations> find_restore(local_database& local, chain_view& chain,
                                      const plan& planned, std::uint64_t keep_days);
 /// If `find_restore` finds one, the unfinished entries are in doubt, and the tables that only

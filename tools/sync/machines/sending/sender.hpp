@@ -70,7 +70,7 @@ struct receipt {
     postponed,       ///< not executed; a new operation can succeed
     refused,
     retired,   ///< refused, because the row is below the floor of its table
-    forgotten, ///< E5, E6: it may have been executed, but not under an id that the chain knows
+    forgotten, ///< E5, E6: it may have taken effect, but the chain has no receipt for it
   };
   outcome result = outcome::unknown;
   std::string reason{}, detail{}; ///< the node's code and text

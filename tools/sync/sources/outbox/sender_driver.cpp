@@ -5,6 +5,7 @@
 #include "tools/client/declaration.hpp"
 #include "tools/sync/outbox/declared_keys.hpp"
 #include "tools/sync/outbox/erasing.hpp"
+#include "tools/sync/outbox/maintenance.hpp"
 
 #include <algorithm>
 
@@ -16,9 +17,6 @@ constexpr std::size_t max_window_bytes = 32 << 20;
 /// E5. One day is left for the clocks, and for the way into a block.
 constexpr std::uint64_t max_resend_ms =
     (contracts::checkpoints::id_days - 1) * contracts::checkpoints::day_ms;
-
-/// E6: by so much, the clock of the database may be ahead of the chain's.
-constexpr std::int64_t max_clock_skew_ms = 60'000;
 
 sending::store_effect effect_named(std::string_view name) {
   using enum sending::store_effect;
@@ -584,9 +582,8 @@ sender_driver::answer sender_driver::carry_out(const sending::submit& request) {
 /// another id, as in a merged operation. Returns whether the history of their rows allows that.
 result<bool> sender_driver::may_repeat(const unit& entries) {
   if (std::ranges::none_of(entries, &entry::is_in_doubt)) return false;
-  const auto known = chain_.node.operation_status(entries.front()->operation);
+  TALLYMESH_TRY(const auto known, earlier_response(entries));
   if (known) return false;
-  if (!is_absent_or_forbidden(known.error())) return known.error();
   for (const auto* change : entries)
     for (const auto& key : {change->key, change->old_key}) {
       TALLYMESH_TRY(const bool is_lost, key.empty() ? false : has_lost_change(*change, key));
@@ -627,14 +624,27 @@ bool sender_driver::may_be_forgotten(const sending::submit::operation& sent,
          < now_ms;
 }
 
+/// What the node would answer to the operation of these entries. Nothing if it does not know
+/// the id.
+result<std::optional<api::result_line>> sender_driver::earlier_response(const unit& entries) {
+  using response = std::optional<api::result_line>;
+  auto status = chain_.node.operation_status(entries.front()->operation);
+  if (status)
+    return std::visit([](auto& found) { return response(std::move(found)); }, *status);
+  if (is_absent_or_forbidden(status.error())) return response();
+  if (status.error().reason != "given_up") return status.error();
+  api::refused_line lost;
+  lost.code = status.error().reason;
+  return response(std::move(lost));
+}
+
 result<sending::receipt> sender_driver::look_up(const sending::submit::operation& sent) {
-  auto status = chain_.node.operation_status(sent.entries.front()->operation);
-  if (!status && !is_absent_or_forbidden(status.error())) return status.error();
-  if (!status)
+  TALLYMESH_TRY(auto earlier, earlier_response(sent.entries));
+  if (!earlier)
     return sending::receipt{sending::receipt::outcome::forgotten, "outcome_unknown",
                             "it may have taken effect so long ago that the chain has forgotten "
                             "its id; see `tally history`, then discard or retry it"};
-  return std::visit([&](auto& found) { return receipt_in(std::move(found), sent); }, *status);
+  return receipt_in(std::move(*earlier), sent);
 }
 
 result<sending::receipt> sender_driver::receipt_in(api::result_line response,
@@ -643,9 +653,8 @@ result<sending::receipt> sender_driver::receipt_in(api::result_line response,
       sent.is_resent && refused && refused->code != "conflict") {
     // The gateway can refuse an operation that was executed earlier, if contract or rights have
     // changed since. Then the first receipt counts.
-    auto earlier = chain_.node.operation_status(sent.entries.front()->operation);
-    if (!earlier && !is_absent_or_forbidden(earlier.error())) return earlier.error();
-    if (earlier) std::visit([&](auto& status) { response = std::move(status); }, *earlier);
+    TALLYMESH_TRY(auto earlier, earlier_response(sent.entries));
+    if (earlier) response = std::move(*earlier);
   }
   const auto receipt = sync::receipt_in(response);
   if (receipt.height > 0) chain_.node.read_after(receipt.height);

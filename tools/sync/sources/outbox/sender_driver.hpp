@@ -66,6 +66,7 @@ private:
   bool may_be_forgotten(const sending::submit::operation& sent, std::uint64_t now_ms) const;
   result<bool> may_repeat(const unit& entries);
   result<bool> has_lost_change(const entry& change, const row_key& key);
+  result<std::optional<api::result_line>> earlier_response(const unit& entries);
   result<sending::receipt> look_up(const sending::submit::operation& sent);
   result<sending::receipt> receipt_in(api::result_line response,
                                       const sending::submit::operation& sent);
