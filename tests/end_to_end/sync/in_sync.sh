@@ -129,6 +129,22 @@ a_new_column_is_backfilled() {
   both_give 'select parent from items' 7 7
 }
 
+scenario a_backfill_replaces_no_value_of_a_partner sqlite
+a_backfill_replaces_no_value_of_a_partner() {
+  create_items
+  fill_items 2
+  init 0 --capture items=trade.items --on-conflict local
+  once
+  put items '{"id":1,"name":"item","quantity":1,"parent":5}'
+  db 'alter table items add column parent int not null default 7'
+  set_in_file columns '["id", "name", "quantity", "parent"]'
+  once_any
+  chain_gives 'select parent from trade.items order by id' 5 7
+  on 0 retry "$(first_stuck)" --keep-local
+  once
+  both_give 'select parent from items' 7 7
+}
+
 # SQLite fires no trigger for the row that REPLACE deletes.
 scenario a_row_that_replace_removes_is_not_missed sqlite
 a_row_that_replace_removes_is_not_missed() {

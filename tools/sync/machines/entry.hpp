@@ -136,9 +136,11 @@ struct entry {
     return seen && seen->empty() && old_key.empty()
            && (action == entry_action::update || action == entry_action::load);
   }
+  /// R3.3: a backfill is no change of the application, so only a person can let it win.
   bool overwrites() const {
     return decision == decision::overwrite || restores_row()
-           || (table != nullptr && table->on_conflict == conflict_rule::local);
+           || (table != nullptr && table->on_conflict == conflict_rule::local
+               && action != entry_action::backfill);
   }
   /// Sets the keys, `is_ordered`, `is_addition` and the links of a captured change, from its
   /// images and `differences`.
