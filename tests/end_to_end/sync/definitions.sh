@@ -38,6 +38,18 @@ swapped_columns_wait() {
 }
 chain_is_app() { [ "$(on_chain "select count(*) from app.$1")" = "$2" ]; }
 
+scenario an_accept_that_is_refused_changes_nothing postgresql
+an_accept_that_is_refused_changes_nothing() {
+  local before
+  create_items
+  share_items 1
+  before=$(db 'select * from tally_columns order by 1, 2')
+  db 'alter table items rename column name to title; alter table items add column parent date'
+  on 1 accept --yes
+  out_has 'call the column name title' 'nothing was written'
+  db_gives 'select * from tally_columns order by 1, 2' "$before"
+}
+
 scenario a_private_column_does_not_leave_under_a_shared_name
 a_private_column_does_not_leave_under_a_shared_name() { swapped_columns_wait --capture triggers; }
 

@@ -31,6 +31,7 @@ struct findings {
   std::vector<std::string> effects;          ///< on the application (R8.6)
   statements remedies;                       ///< for columns
   std::map<std::string, std::uint64_t> rows; ///< by local table, if they were counted
+  bool has_recorded = false;                 ///< changes, in the state
 };
 
 void print_findings(const plan& planned, findings found, const invocation& args) {
@@ -68,8 +69,9 @@ void print_findings(const plan& planned, findings found, const invocation& args)
   print_lines("an administrator of the database must run:", grants);
   print_lines(painted(colour::red, "to be decided:"), found.decisions);
   std::cout << '\n'
-            << (found.written.empty() ? "nothing was written"
-                                      : "wrote " + printable(joined(found.written)))
+            << (!found.written.empty() ? "wrote " + printable(joined(found.written))
+                : found.has_recorded   ? "accepted this; the file needs no change"
+                                       : "nothing was written")
             << '\n';
   print_lines("next:", found.next);
 }
@@ -1095,8 +1097,9 @@ bool has_new_problem(examined& both, const settings& present) {
   return !earlier || !std::ranges::all_of(both.planned.problems, is_old);
 }
 
-/// The file and the state cannot change in one transaction, so the order must be safe after a
-/// crash at any point:
+/// Nothing changes unless a plan that assumes all changes has no new problem. The file and the
+/// state cannot change in one transaction, so the order must be safe after a crash at any
+/// point:
 /// 1. Renames are recorded, so that a column has its field under the new name too. Entries that
 ///    may have private values lose them.
 /// 2. The file is written.
@@ -1155,18 +1158,18 @@ outcome accept(settings file, const accept_options& options, const invocation& a
       }
     return {};
   };
-  TALLYMESH_CHECK(record(update.renames));
-  for (const auto& table : update.distrusted) {
-    TALLYMESH_CHECK(both.local.execute("forget_unsent_rows",
-                                       {{"table_name", both.local.sql().text(table)}}));
-  }
-  // The columns count as accepted only once the file keeps the private ones local. Until then,
-  // the plan only assumes it.
-  both.assumed = update.accepted;
+  if (state.is_set_up()) both.assumed = update.renames;
+  append(both.assumed, update.accepted);
   TALLYMESH_CHECK(watch_firing_triggers(file, both, options.allowed, found));
   if (!has_new_problem(both, before)) {
+    TALLYMESH_CHECK(record(update.renames));
+    for (const auto& table : update.distrusted) {
+      TALLYMESH_CHECK(both.local.execute("forget_unsent_rows",
+                                         {{"table_name", both.local.sql().text(table)}}));
+    }
     TALLYMESH_CHECK(write());
     TALLYMESH_CHECK(record(update.accepted));
+    found.has_recorded = state.is_set_up() && !update.changes.empty();
   }
   TALLYMESH_CHECK(both.make_plan(file));
   TALLYMESH_TRY(const auto narrow, check_columns(both, options.choices.creates, found));
