@@ -416,6 +416,29 @@ BOOST_FIXTURE_TEST_CASE(only_a_known_truncate_is_dropped_without_a_doubt, two_pa
   BOOST_TEST(merged == "d;d;");
 }
 
+/// The chain has the first of two events, which is in both partitions of its table.
+BOOST_AUTO_TEST_CASE(a_new_reader_counts_a_repeated_truncate_once) {
+  const source_position position{10, 0, 0, 0, 1000};
+  const partition_progress sent{.next_offset = 1, .open_offsets = 1, .last_truncate = position};
+  merger merging{
+      {"db.t"},
+      std::array<merger::partition_start, 3>{{{0, sent}, {0, sent}, {merger::markers}}}};
+  merging.add(2, {0, 1000}, {.type = kind::begin, .transaction = "1"});
+  merging.add(2, {1, 1000}, {.type = kind::end, .transaction = "1", .counts = {{"db.t", 2}}});
+  for (const std::size_t partition : {0, 1}) {
+    merging.add(partition, {0, 1000},
+                {.type = kind::truncate, .position = position, .transaction = "1"});
+    merging.reach_end(partition, 1);
+  }
+  BOOST_TEST(!merging.next());
+
+  merging.add(0, {1, 1000},
+              {.type = kind::create, .position = {11, 0, 0, 0, 1000}, .transaction = "1"});
+  merging.reach_end(0, 2);
+  BOOST_TEST((merging.next().value().type == merged_event::kind::change));
+  BOOST_TEST((merging.next().value().type == merged_event::kind::commit));
+}
+
 BOOST_FIXTURE_TEST_CASE(a_resumed_transaction_waits_for_its_lagging_rest, two_partitions) {
   add(1, 1000, {.type = kind::begin, .transaction = "1"});
   update(1, 1000, "1");

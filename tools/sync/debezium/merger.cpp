@@ -45,6 +45,11 @@ bool are_halves(const event& removal, const event& creation) {
          || (names_key_of(removal, creation) && names_key_of(creation, removal));
 }
 
+bool is_same_truncate(const source_position& left, const source_position& right) {
+  return left.log == right.log && left.time_ms == right.time_ms
+         && compare_places(left, right) == 0;
+}
+
 } // namespace
 
 merger::merger(std::vector<std::string> collections,
@@ -216,11 +221,18 @@ void merger::recount(partition_state& partition, const record& received, const e
   count_event(change, received.written_ms);
   partition.repeats.recall(partition.read, received, change);
   if (change.type == event_kind::tombstone) return;
-  if (change.is_in_log()) {
+  queued_event taken{change, received.written_ms, partition.read};
+  if (change.type == event_kind::truncate) { // its repeat can be in another partition
+    auto& table = tables_[partition.table];
+    if (is_recent_truncate(table, change.position))
+      taken.content.transaction.clear();
+    else
+      remember_truncate(table, change.position);
+  } else if (change.is_in_log()) {
     if (!is_after(change.position, partition.last_recounted)) return;
     advance(partition.last_recounted, change.position);
   }
-  open_transaction(partition, {change, received.written_ms, partition.read});
+  open_transaction(partition, taken);
 }
 
 void merger::raise_doubt(std::size_t table, std::string why) {
@@ -501,6 +513,12 @@ void merger::remember_truncate(topic_state& table, const source_position& positi
   if (table.recent_truncates.size() > max_truncates) table.recent_truncates.pop_front();
 }
 
+bool merger::is_recent_truncate(const topic_state& table, const source_position& position) {
+  return std::ranges::any_of(table.recent_truncates, [&](const source_position& known) {
+    return is_same_truncate(position, known);
+  });
+}
+
 /// K6. A TRUNCATE has no key, so it can be in any partition, and its repeat in another one. So
 /// we find repeats here, for the whole table, and not in the filter of the partition. It
 /// concerns the rows of all partitions, so it waits until their earlier events must have
@@ -510,13 +528,9 @@ std::optional<merged_event> merger::merge_truncate(partition_state& partition) {
   auto& table = tables_[partition.table];
   const auto position = partition.events.front().content.position;
   merged_event out{merged_event::kind::nothing};
-  const auto is_same = [&](const source_position& known) {
-    return position.log == known.log && position.time_ms == known.time_ms
-           && compare_places(position, known) == 0;
-  };
   if (!partition.events.front().may_be_repeat
-      && (is_same(table.last_truncate)
-          || std::ranges::any_of(table.recent_truncates, is_same))) {
+      && (is_same_truncate(position, table.last_truncate)
+          || is_recent_truncate(table, position))) {
     partition.events.front().content.transaction.clear();
     ++partition.read.skipped;
     take(partition, out);

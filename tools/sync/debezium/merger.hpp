@@ -156,6 +156,7 @@ private:
   void open_transaction(const partition_state& partition, const queued_event& taken);
   void take(partition_state& partition, merged_event& out);
   static void remember_truncate(topic_state& table, const source_position& position);
+  static bool is_recent_truncate(const topic_state& table, const source_position& position);
   std::optional<merged_event> merge_truncate(partition_state& partition);
   std::optional<merged_event> join_halves(const partition_state& partition);
   std::optional<merged_event> merge_key_change(partition_state& partition);
