@@ -429,6 +429,22 @@ changes_that_bypass_the_log_are_found() {
   app_gives 'select what from events' x
 }
 
+scenario a_stream_that_has_worked_is_opened_again_without_an_error postgresql
+a_stream_that_has_worked_is_opened_again_without_an_error() {
+  local id before
+  db "$log_items"
+  share_log
+  start
+  for id in 1 2 3; do
+    before=$(db "insert into items (id) values ($id) returning pg_current_wal_insert_lsn()")
+    soon db_is "select confirmed_flush_lsn > '$before' from pg_replication_slots" t
+    [ "$id" -eq 3 ] || db_gives 'select pg_terminate_backend(active_pid, 5000) from pg_replication_slots' t
+  done
+  stop
+  app_gives 'select count(*) from items' 3
+  ! grep 'trying again' sync.log || fail 'it has reported an error'
+}
+
 scenario a_gap_in_the_log_is_repaired postgresql
 a_gap_in_the_log_is_repaired() {
   db "$log_items; create table events (what text); insert into items $(series 3000) select i, i, 1, 0 from s; insert into events values ('x')"

@@ -68,7 +68,8 @@ private:
 
   /// Calls `work` with an open source and sender, and drops both after an error. A server can
   /// end a stream that is not read, as during a long load. We then open it again and repeat the
-  /// work, but only once in the life of this object, so that a lasting error is reported.
+  /// work. If it ends again before the chain has got anything from it, the cause is a lasting
+  /// one, and the error is reported.
   template <class Work>
   std::invoke_result_t<Work> when_open(const Work& work) {
     if (!plan_.can_send) return {};
@@ -123,6 +124,7 @@ private:
       end = {true, {}, true};
     }
     TALLYMESH_TRY(const auto refusal, sender_->end_round());
+    if (is_sending && refusal.empty()) has_reopened_ = false;
     if (delay.empty()) delay = refusal;
     if (delay.empty()) last_operation_ = steady::now();
     // While we wait to repair, a snapshot can be open, and that holds up the vacuum of the
@@ -152,12 +154,13 @@ private:
   const std::function<result<void>()> maintain_;
   held_store held_;
   load_progress progress_;
+  bool has_reopened_ = false; ///< since the last operation
 
   // Until the next error:
   std::unique_ptr<change_source> log_;
   std::optional<stream_sender> sender_;
   std::optional<change_source::repair_point> point_;
-  bool has_due_groups_ = false, has_asked_for_repair_ = false, has_reopened_ = false;
+  bool has_due_groups_ = false, has_asked_for_repair_ = false;
   steady::time_point last_operation_;
 };
 
