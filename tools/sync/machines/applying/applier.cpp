@@ -135,42 +135,73 @@ bool takes_delete_back(const row_change& deleted, const row_change& insert) {
                     == digest_of_values(insert.values, insert.fields));
 }
 
+/// Where a change comes from, and what it does to the row under its key.
+enum class key_event {
+  stored, ///< a row of the inbox, with the net effect that earlier batches have found
+  // This database has sent these, so the local table has them already:
+  own_insert,
+  own_update,
+  own_delete,
+  // These are still to be applied:
+  departure, ///< the delete by which the chain shows that a row gets another key
+  arrival,   ///< the store under that key
+  removal,   ///< any other delete, or an erasure
+  insert,
+  in_place, ///< an update, or a request (see `with_request`)
+};
+
+key_event key_event_of(const row_change& change) {
+  using enum key_event;
+  if (change.number != 0) return stored;
+  if (change.is_own)
+    return change.is_new ? own_insert : change.is_delete() ? own_delete : own_update;
+  if (!change.new_key.empty()) return departure;
+  if (change.ends_rekey) return arrival;
+  if (change.is_delete()) return removal;
+  return change.is_new ? insert : in_place;
+}
+
+/// The local row under this key is no longer the one that earlier changes have moved or
+/// deleted.
+void forget_earlier_row(row_change& change) {
+  change.has_left = change.was_deleted = false;
+  change.deleted_by.clear();
+}
+
 /// Folds `later` into `change`, so that applying the result has the effect of applying both.
-/// `later` can be a change of the chain, one that this database has sent (`is_own`), a row of
-/// the inbox (`number` is not 0), or a request (see `with_request`). Moves are left to
-/// `follow_move`.
+/// Moves are left to `follow_move`.
 ///
 /// The fields add up, and each keeps its oldest `before`. The newest action wins, but two facts
 /// outlast it: the local row was erased, or it was deleted (R6.9). In both cases a later insert
 /// must replace that row, and not update it.
 void merge_changes(row_change& change, row_change later) {
   using enum change_action;
+  using enum key_event;
+  const auto happened = key_event_of(later);
   if (change.deleted_by.empty())
     change.deleted_by = later.deleted_by;
-  else if (later.is_new && later.number == 0 && takes_delete_back(change, later))
+  else if (later.is_new && happened != stored && takes_delete_back(change, later))
     change.deleted_by.clear();
   for (auto& [name, old] : later.before)
     if (!change.fields.contains(name)) put(change.before, name, std::move(old));
-  // An update that this database has sent is in the local row already, so its fields need no
-  // write.
-  if (!later.is_own || later.is_new || later.is_delete()) change.fields.merge(later.fields);
+  if (happened != own_update) change.fields.merge(later.fields);
   if (later.action == upsert) change.anonymised = std::move(later.anonymised);
-  if (later.is_own && (later.is_new || later.is_delete()))
+  if (happened == own_insert || happened == own_delete)
     change.identity.clear();
-  else if (change.identity.empty() && later.number != 0)
+  else if (happened == stored && change.identity.empty())
     change.identity = later.identity;
   const bool was_erased = change.was_erased || change.action == erase || later.was_erased;
   // A change of the chain replaces the action. A request only asks to fetch the row.
   const bool is_request =
-      later.needs_values() && (later.number != 0 || later.transaction.empty());
+      later.needs_values() && (happened == stored || later.transaction.empty());
   const bool was_delete = change.is_delete();
   change.action = is_request ? with_request(change.action, later.action)
                   : later.action == remove && was_erased ? erase
                                                          : later.action;
   // After an insert of the application, the local row is no longer the erased one.
   change.was_erased = was_erased && change.action != erase && !change.gives_up_insert()
-                      && !(later.is_own && later.is_new);
-  change.is_new = change.is_new || (later.is_new && !later.is_own);
+                      && happened != own_insert;
+  change.is_new = change.is_new || (later.is_new && happened != own_insert);
   if (later.action == upsert) change.values = std::move(later.values);
   // A pause, a rejection or a consent concerned the earlier action. So it ends when a delete
   // becomes a store, or the reverse. But another row under the key does not bring the deleted
@@ -460,55 +491,76 @@ void applier::follow_own_update(row_change& change, const row_change& own) const
 /// `row` has the state before the change, unless that is its first one.
 void applier::follow_move(task& row, const row_change& later) {
   auto& change = row.change;
-  if (later.number != 0) { // the inbox has what earlier batches have found
+  switch (key_event_of(later)) {
+  case key_event::stored:
     if (!later.origin.empty()) change.origin = later.origin;
     change.has_left = change.has_left || later.has_left;
     change.was_deleted = change.was_deleted || later.was_deleted;
-  }
-  // The application has put another row here, or has removed this one.
-  const bool is_replaced = later.is_own && (later.is_new || later.is_delete());
-  if (is_replaced || later.gives_up_insert()) {
-    change.has_left = change.was_deleted = false;
-    change.deleted_by.clear();
-  }
-  if (is_replaced) change.origin = {};
-  if (later.is_own) return;
-  if (!later.new_key.empty()) {
-    const bool is_local_row =
-        change.origin.empty() && !change.has_left && !change.was_erased && !change.was_deleted;
-    batch_.moving[later.new_key] = is_local_row ? change.key : std::exchange(change.origin, {});
-    change.has_left = change.has_left || is_local_row;
-  } else if (later.ends_rekey) {
-    change.origin = std::exchange(batch_.moving[change.key], {});
-    change.has_left = change.origin != change.key; // also if it was deleted
-    if (change.has_left) return;
-    // The local row is back. What was deleted or erased here was a row in between.
+    [[fallthrough]];
+  case key_event::in_place:
+    if (later.gives_up_insert()) forget_earlier_row(change);
+    return;
+  case key_event::own_insert:
+  case key_event::own_delete:
     change.origin = {};
-    change.was_deleted = change.was_erased = false;
-    change.deleted_by.clear();
-    if (change.action == change_action::erase) change.action = change_action::remove;
-  } else if (later.is_delete() && later.number == 0) {
-    row.last_deleted = {later.whole_transaction(), change.origin,
-                        std::exchange(change.was_deleted, true)};
-    if (later.action == change_action::erase) row.last_deleted.reset();
-    const auto former = batch_.tasks.find(std::exchange(change.origin, {}));
-    if (later.action != change_action::erase || former == batch_.tasks.end()) return;
-    // R4.2: the row is erased under its new key, but the local table still has it under the
-    // old one. So the erasure takes the place of the move there.
-    auto& [key, left] = *former;
-    left.has_erasure = true;
-    if (!std::exchange(left.change.has_left, false)) return;
-    if (left.change.is_delete()) left.change.action = change_action::erase;
-    left.change.was_erased = !left.change.is_delete();
-    left.change.status = inbox_status::waiting;
-  } else if (later.is_new && later.number == 0) { // R6.9: it can be the same row again
-    const auto deleted = std::exchange(row.last_deleted, std::nullopt);
-    if (deleted && deleted->transaction == later.whole_transaction()) {
-      change.origin = deleted->origin;
-      change.was_deleted = deleted->was_deleted;
-    } else if (!change.deleted_by.empty() && takes_delete_back(change, later)) {
-      change.was_deleted = false;
-    }
+    return forget_earlier_row(change);
+  case key_event::own_update:
+    return;
+  case key_event::departure:
+    return follow_departure(change, later.new_key);
+  case key_event::arrival:
+    return follow_arrival(change);
+  case key_event::removal:
+    return follow_removal(row, later);
+  case key_event::insert:
+    return follow_insert(row, later);
+  }
+}
+
+void applier::follow_departure(row_change& change, const row_key& new_key) {
+  const bool is_local_row =
+      change.origin.empty() && !change.has_left && !change.was_erased && !change.was_deleted;
+  batch_.moving[new_key] = is_local_row ? change.key : std::exchange(change.origin, {});
+  change.has_left = change.has_left || is_local_row;
+}
+
+void applier::follow_arrival(row_change& change) {
+  change.origin = std::exchange(batch_.moving[change.key], {});
+  change.has_left = change.origin != change.key; // also if it was deleted
+  if (change.has_left) return;
+  // The local row is back. What was deleted or erased here was a row in between.
+  change.origin = {};
+  change.was_deleted = change.was_erased = false;
+  change.deleted_by.clear();
+  if (change.action == change_action::erase) change.action = change_action::remove;
+}
+
+void applier::follow_removal(task& row, const row_change& later) {
+  auto& change = row.change;
+  row.last_deleted = {later.whole_transaction(), change.origin,
+                      std::exchange(change.was_deleted, true)};
+  if (later.action == change_action::erase) row.last_deleted.reset();
+  const auto former = batch_.tasks.find(std::exchange(change.origin, {}));
+  if (later.action != change_action::erase || former == batch_.tasks.end()) return;
+  // R4.2: the row is erased under its new key, but the local table still has it under the old
+  // one. So the erasure takes the place of the move there.
+  auto& [key, left] = *former;
+  left.has_erasure = true;
+  if (!std::exchange(left.change.has_left, false)) return;
+  if (left.change.is_delete()) left.change.action = change_action::erase;
+  left.change.was_erased = !left.change.is_delete();
+  left.change.status = inbox_status::waiting;
+}
+
+/// R6.9: it can be the same row again.
+void applier::follow_insert(task& row, const row_change& later) {
+  auto& change = row.change;
+  const auto deleted = std::exchange(row.last_deleted, std::nullopt);
+  if (deleted && deleted->transaction == later.whole_transaction()) {
+    change.origin = deleted->origin;
+    change.was_deleted = deleted->was_deleted;
+  } else if (!change.deleted_by.empty() && takes_delete_back(change, later)) {
+    change.was_deleted = false;
   }
 }
 

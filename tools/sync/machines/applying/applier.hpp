@@ -298,6 +298,10 @@ private:
   void fold(row_change later, std::optional<batch_order::transaction_id> id);
   void follow_own_update(row_change& change, const row_change& own) const;
   void follow_move(task& row, const row_change& later);
+  void follow_departure(row_change& change, const row_key& new_key);
+  void follow_arrival(row_change& change);
+  void follow_removal(task& row, const row_change& later);
+  static void follow_insert(task& row, const row_change& later);
   void tie_transactions();
   bool needs_proof_of_delete(const task& row) const;
   void fetch();
