@@ -66,7 +66,12 @@ struct local_column {
 
   bool can_be_long() const {
     if (kind == column_kind::dynamic) return type.text().find("int") == std::string::npos;
-    return kind <= column_kind::padded_text || kind == column_kind::bytes;
+    return kind == column_kind::other || kind == column_kind::text
+           || kind == column_kind::padded_text || kind == column_kind::bytes;
+  }
+  bool is_time() const {
+    return kind == column_kind::date || kind == column_kind::local_datetime
+           || kind == column_kind::datetime;
   }
 };
 

@@ -102,9 +102,8 @@ field sqlite_field(const sql_type& type) {
 field required_field(database::product product, const local_column& column, bool is_link) {
   const sql_type type(column.base_type.text());
   const bool is_postgresql = product == database::product::postgresql;
-  const bool is_time = column.kind >= column_kind::date && column.kind <= column_kind::datetime;
   // MariaDB and MySQL allow this date, which no field for times can hold.
-  if (is_time && column.default_sql.text().find("0000-00-00") != std::string::npos)
+  if (column.is_time() && column.default_sql.text().find("0000-00-00") != std::string::npos)
     return sized(field_kind::text, 32);
   switch (column.kind) {
   case column_kind::text:

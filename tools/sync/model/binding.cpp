@@ -65,9 +65,7 @@ bool is_verbatim(const field_binding& binding) {
   if (column.kind == column_kind::float4 || column.kind == column_kind::float8)
     return field->is_float();
   return field->kind == field_kind::text
-         && (column.kind == column_kind::number || column.kind == column_kind::date
-             || column.kind == column_kind::local_datetime
-             || column.kind == column_kind::datetime);
+         && (column.kind == column_kind::number || column.is_time());
 }
 
 /// MySQL and SQLite do not read every short text as the nearest float. So they get 20 digits of
