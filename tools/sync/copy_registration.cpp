@@ -33,7 +33,8 @@ const char* kind_of_copy(const settings& file) {
 /// The place of a file in the register.
 struct register_entry {
   std::string name;
-  json::value row{}; ///< null if the name is free
+  json::value row{};              ///< null if the name is free
+  bool is_instance_known = false; ///< the register has it, perhaps with another account
 
   bool is_active() const { return text_at(row, "state") == "active"; }
   bool covers(const settings& file) const {
@@ -53,18 +54,21 @@ result<register_entry> find_register_entry(const settings& file, chain_view& cha
     return text_at(row, "account") == chain.self.name
            && text_at(row, "kind") == kind_of_copy(file);
   };
-  for (const auto& row : rows)
-    if (is_own(row) && !instance.empty() && text_at(row, "instance") == instance)
-      return register_entry{text_at(row, "name"), row};
+  bool is_known = false;
+  for (const auto& row : rows) {
+    if (instance.empty() || text_at(row, "instance") != instance) continue;
+    is_known = true;
+    if (is_own(row)) return register_entry{text_at(row, "name"), row, is_known};
+  }
   std::optional<register_entry> unused;
   for (std::size_t number = 1; number <= rows.size() + 1; ++number) {
     const auto name =
         number == 1 ? file.name : file.name.substr(0, 58) + "-" + std::to_string(number);
     const auto row = std::ranges::find_if(
         rows, [&](const json::value& each) { return text_at(each, "name") == name; });
-    if (row == rows.end() && !unused) unused = {name};
+    if (row == rows.end() && !unused) unused = register_entry{name, json::value(), is_known};
     if (row != rows.end() && is_own(*row) && member(*row, "instance") == nullptr)
-      return register_entry{name, *row};
+      return register_entry{name, *row, is_known};
   }
   return *unused;
 }
@@ -186,13 +190,16 @@ copy_registration::find(const settings& file, chain_view& chain, const std::stri
 }
 
 result<copy_registration> copy_registration::start(const settings& file, chain_view& chain,
-                                                   const std::string& instance) {
+                                                   const std::string& instance,
+                                                   copy_start kind) {
   const auto tables = tables_of_copy(file);
   TALLYMESH_TRY(auto entry, find_register_entry(file, chain, instance));
   if (tables.empty()) return copy_registration(file, entry.row);
   if (!entry.covers(file)) {
-    // A restart must not undo the decision of a person who has ended the copy.
-    const bool was_ended = text_at(entry.row, "state") == "ended";
+    // A restart must not undo the decision of a person who has ended the copy. One that was
+    // declared destroyed has left the register, so only its data tells it from a new one.
+    const bool was_ended = text_at(entry.row, "state") == "ended"
+                           || (kind == copy_start::again && !entry.is_instance_known);
     TALLYMESH_CHECK(add_to_register(
         file, chain, entry.name, was_ended ? std::nullopt : find_administrator(file, chain)));
   }
@@ -258,6 +265,22 @@ result<std::vector<open_erasure>> copy_registration::open_erasures(chain_view& c
   for (const auto& [at, open] : open_)
     all.push_back(open);
   return all;
+}
+
+result<bool> copy_registration::is_needed_by_certificates(chain_view& chain) {
+  TALLYMESH_TRY(const auto open, open_erasures(chain));
+  if (!open.empty()) return true;
+  TALLYMESH_TRY(const auto orders, list_table(chain.node, contracts::erasure::orders_table,
+                                              {{"state", "ordered"}}));
+  for (const auto& order : orders) {
+    TALLYMESH_TRY(
+        const auto confirmed,
+        find_fields(chain.node, contracts::erasure::confirmations_table,
+                    {chain.self.home, name_, std::to_string(number_at(order, "height")),
+                     std::to_string(number_at(order, "position"))}));
+    if (confirmed && text_at(*confirmed, "result") == "kept") return true;
+  }
+  return false;
 }
 
 json::object copy_registration::confirmation_of(const open_erasure& open,

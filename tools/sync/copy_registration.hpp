@@ -45,12 +45,15 @@ enum class remains { rows, nothing };
 result<std::string> end_copy(const settings& file, chain_view& chain,
                              const std::string& instance, remains left);
 
+/// Whether the database, files or topics show that the copy has started before.
+enum class copy_start { first, again };
+
 class copy_registration {
 public:
   /// Makes erasures in the tables of the file wait for this copy. It must succeed before a row
   /// is read or sent. Errors: bad_config, if the copy is not registered for them.
   static result<copy_registration> start(const settings& file, chain_view& chain,
-                                         const std::string& instance);
+                                         const std::string& instance, copy_start kind);
   /// Changes nothing. Nothing if this instance has never started.
   static result<std::optional<copy_registration>> find(const settings& file, chain_view& chain,
                                                        const std::string& instance);
@@ -65,6 +68,9 @@ public:
   /// Those that it has not confirmed, oldest first. Only the first call reads old orders.
   /// Errors: expired, if the copy has left the register; it must start again.
   result<std::vector<open_erasure>> open_erasures(chain_view& chain);
+  /// Whether the nodes are still to attest an erasure that it has not confirmed, or whose row
+  /// it has kept.
+  result<bool> is_needed_by_certificates(chain_view& chain);
   /// What does not reach the chain stays open. An erasure in a table that has left the file
   /// counts as kept.
   result<void> confirm(chain_view& chain, std::span<const erasure_result> results);

@@ -121,6 +121,19 @@ result<std::vector<std::string>> unlisted_tables(const settings& file, local_dat
   return unlisted_tables(file, std::move(names));
 }
 
+result<std::set<std::string>> tables_left_behind(local_database& local,
+                                                 const sync_state& state) {
+  std::set<std::string> found;
+  if (local.has_topics()) return found; // certificates always name topics
+  for (const auto& [name, table] : state.tables) {
+    if (table.role != table_role::none || table.chain.empty()) continue;
+    TALLYMESH_TRY(const auto of_application, local.describe(name));
+    TALLYMESH_TRY(const auto mirror, local.describe_ours(name));
+    if (!of_application.columns.empty() || !mirror.columns.empty()) found.insert(table.chain);
+  }
+  return found;
+}
+
 result<void> propose_columns(table_settings& table, local_database& local, chain_view& chain) {
   if (table.is_mirror() || !table.map.empty()) return {};
   TALLYMESH_TRY(const auto present, local.describe(table.local));

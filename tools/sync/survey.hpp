@@ -32,6 +32,11 @@ result<catalog_snapshot> survey_catalog(const settings& file, local_database& lo
 /// Of the application, and in neither list of the file.
 result<std::vector<std::string>> unlisted_tables(const settings& file, local_database& local);
 
+/// The tables of the chain that were shared with a local table which has left the file, and
+/// still exists.
+result<std::set<std::string>> tables_left_behind(local_database& local,
+                                                 const sync_state& state);
+
 /// Sets `columns` and `local_columns` by the names of the fields, for a new file.
 result<void> propose_columns(table_settings& table, local_database& local, chain_view& chain);
 

@@ -75,9 +75,11 @@ BOOST_AUTO_TEST_CASE(a_comparison_that_skips_rows_does_not_verify_the_table) {
   BOOST_TEST(state.missed_since.has_value());
 }
 
-BOOST_AUTO_TEST_CASE(a_table_that_leaves_the_file_remembers_only_its_fields) {
+BOOST_AUTO_TEST_CASE(a_table_that_leaves_the_file_remembers_only_its_target_and_its_fields) {
   const auto state = after({column_shared{"b", "field_b", true}, left_file{}}, live_table());
-  BOOST_TEST((state == table_state{.columns = {{"a", {"field_a"}}, {"b", {"field_b"}}}}));
+  BOOST_TEST(
+      (state
+       == table_state{.chain = "c.t", .columns = {{"a", {"field_a"}}, {"b", {"field_b"}}}}));
 }
 
 BOOST_AUTO_TEST_CASE(a_recovery_leaves_no_height_above_the_chain) {

@@ -964,6 +964,23 @@ result<void> check_log_is_sent(const settings& file) {
           + "; see `tally sync status " + file.path + "`, or use --force");
 }
 
+/// Certificates no longer name a copy of which nothing remains. The file alone does not show
+/// that, because tables that it had earlier keep their rows, and a mirror without our mark is
+/// not dropped.
+result<remains> remains_without_mirrors(const settings& file, local_database& local,
+                                        const sync_state& state,
+                                        const catalog_snapshot& catalog) {
+  if (!std::ranges::all_of(file.tables, &table_settings::is_mirror)
+      || !state.tables_with(table_role::application).empty())
+    return remains::rows;
+  for (const auto& name : state.tables_with(table_role::mirror))
+    if (const auto& table = catalog.own_tables.at(name);
+        !table.columns.empty() && !table.has_mark)
+      return remains::rows;
+  TALLYMESH_TRY(const auto left_behind, tables_left_behind(local, state));
+  return left_behind.empty() ? remains::nothing : remains::rows;
+}
+
 outcome remove(const settings& file, const remove_options& options, const invocation& args) {
   if (file.files) return remove_files(file, options.is_confirmed || options.is_forced, args);
   if (file.writes_kafka()) return remove_topics(file, args);
@@ -984,6 +1001,9 @@ outcome remove(const settings& file, const remove_options& options, const invoca
   }
   TALLYMESH_TRY(const auto catalog,
                 file.kafka ? catalog_snapshot() : survey_catalog(file, local, state));
+  TALLYMESH_TRY(const auto left, options.with_mirrors
+                                     ? remains_without_mirrors(file, local, state, catalog)
+                                     : remains::rows);
   std::vector<set_up_step> steps;
   if (file.kafka)
     steps.push_back({.description = "remove " + file.state_path().string()
@@ -1005,11 +1025,8 @@ outcome remove(const settings& file, const remove_options& options, const invoca
   std::error_code absent;
   for (const auto* suffix : {"", "-wal", "-shm", "-tally"})
     if (file.has_state_file()) std::filesystem::remove(file.state_path() += suffix, absent);
-  const bool drops_all =
-      options.with_mirrors && std::ranges::all_of(file.tables, &table_settings::is_mirror);
-  const auto note = has_report ? report_removal(file, std::move(*node), state.instance,
-                                                drops_all ? remains::nothing : remains::rows)
-                               : "";
+  const auto note =
+      has_report ? report_removal(file, std::move(*node), state.instance, left) : "";
   if (!args.json() && !note.empty()) std::cout << printable(note) << '\n';
   if (args.json()) print_json(json::object{{"steps", done}});
   return exit_code::ok;

@@ -307,6 +307,16 @@ result<settings> as_receiver(settings file, const contract_set& contracts) {
                                           "contracts; move those to a file of their own");
 }
 
+/// Whether a table still has a column that was shared, and that the file no longer lists.
+bool has_former_columns(const settings& file, const sync_state& state) {
+  for (const auto& table : file.tables)
+    for (const auto& [name, column] : state.table(table.local).columns)
+      if (!column.field.empty() && column.recorded.place > 0
+          && std::ranges::count(table.columns, name) == 0)
+        return true;
+  return false;
+}
+
 /// Removes what is left of the time when `file` read the log: the slot, the publications and
 /// the file of the state. That file goes last, because it has the name of the slot.
 result<void> remove_log(settings file) {
@@ -331,12 +341,16 @@ result<void> remove_log(settings file) {
   if (!removed || !file.has_state_file()) return removed;
   TALLYMESH_CHECK(both.chain.refresh());
   // The database goes on as another copy, which has its state in it. But that one answers only
-  // for later erasures.
+  // for later erasures, and does not know what was shared earlier. If either matters,
+  // certificates must go on naming this one.
   TALLYMESH_TRY(auto copy, copy_registration::find(file, both.chain, state.instance));
   if (copy) {
-    TALLYMESH_TRY(const auto open, copy->open_erasures(both.chain));
+    TALLYMESH_TRY(const bool is_needed, copy->is_needed_by_certificates(both.chain));
+    TALLYMESH_TRY(const auto left_behind, tables_left_behind(both.local, state));
+    const bool stays_named =
+        is_needed || !left_behind.empty() || has_former_columns(file, state);
     TALLYMESH_TRY(const auto note, end_copy(file, both.chain, state.instance,
-                                            open.empty() ? remains::nothing : remains::rows));
+                                            stays_named ? remains::rows : remains::nothing));
     if (!note.empty()) std::cerr << printable(note) << '\n';
   }
   for (const auto* suffix : {"-wal", "-shm", "-tally", ""})

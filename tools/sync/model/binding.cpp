@@ -500,10 +500,9 @@ field_names table_binding::shared_fields() const {
 std::set<std::string> table_binding::column_names_of(const field_names& names) const {
   std::set<std::string> found;
   for (const auto& name : names)
-    if (const auto* shared = column_of(name)) {
-      found.insert(shared->column.name);
-      found.insert(shared->former_columns.begin(), shared->former_columns.end());
-    }
+    if (const auto* shared = column_of(name)) found.insert(shared->column.name);
+  for (const auto& [column, field] : recorded_fields)
+    if (names.contains(field)) found.insert(column);
   return found;
 }
 

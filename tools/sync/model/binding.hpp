@@ -58,6 +58,7 @@ struct table_binding {
   bool sends_by_log = false;
   std::vector<std::string> own_values{}; ///< with the log, see owned_values
   bool is_blocked = false;               ///< see plan::blocked
+  column_fields recorded_fields{};       ///< also of the columns that are no longer shared
 
   /// Whether we may have to change rows of the table.
   bool is_written() const { return receives || settings.erases; }
@@ -102,7 +103,8 @@ struct table_binding {
   /// R3.1: whether a local column would be sent if it took the name of a shared one.
   bool can_expose_columns() const { return settings.sends() && !local_columns(table).empty(); }
   field_names shared_fields() const;
-  /// The names that the columns of these fields have, and once had.
+  /// The names that the columns of these fields have, and once had, even if they are no longer
+  /// shared.
   std::set<std::string> column_names_of(const field_names& names) const;
   sync::capture capture() const;
   /// `more`, with the placeholders that name this table: table, table_name, target and row.

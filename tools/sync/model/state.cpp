@@ -131,6 +131,7 @@ sync_state state_in(const std::vector<text_row>& rows) {
                    .instance = values[instance],
                    .format = number_in(values[format]),
                    .is_copy = values.contains(is_copy),
+                   .was_registered = values.contains(was_registered),
                    .has_read_log = values.contains(has_read_log),
                    .topic_schemas = values[topic_schemas],
                    .applier_mark = values[applier_mark],

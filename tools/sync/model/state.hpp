@@ -15,6 +15,7 @@ struct sync_state {
 
   std::optional<database_identity> identity{}; ///< where it has last run (R5.4)
   bool is_copy = false;                        ///< it has been seen beside its original
+  bool was_registered = false; ///< it has started as a copy in the register of the chain
 
   bool has_read_log = false;
   std::string topic_schemas{}; ///< see kafka::topic_catalog::to_text
@@ -55,6 +56,7 @@ enum class state_key {
   identity_lineage,
   identity_location,
   is_copy,
+  was_registered,
   has_read_log,
   held_digest, ///< this one and the next three: only for held_store
   suspected_ms,
@@ -78,16 +80,16 @@ enum class state_key {
   last_decision, ///< only for the sender; see note_decision
 };
 constexpr auto names_of(state_key) {
-  return std::array{"chain",           "instance",         "format",
-                    "identity_name",   "identity_lineage", "identity_location",
-                    "is_copy",         "has_read_log",     "held_digest",
-                    "suspected_ms",    "staged_digest",    "held_number",
-                    "applier_mark",    "diverged_at",      "promoted_at",
-                    "recoveries",      "keeps_lost_rows",  "erased_through",
-                    "loaded_for",      "history_for",      "position",
-                    "mirror_height",   "height",           "local_height",
-                    "deletes_applied", "topic_schemas",    "sender_brake",
-                    "last_decision"};
+  return std::array{"chain",          "instance",         "format",
+                    "identity_name",  "identity_lineage", "identity_location",
+                    "is_copy",        "was_registered",   "has_read_log",
+                    "held_digest",    "suspected_ms",     "staged_digest",
+                    "held_number",    "applier_mark",     "diverged_at",
+                    "promoted_at",    "recoveries",       "keeps_lost_rows",
+                    "erased_through", "loaded_for",       "history_for",
+                    "position",       "mirror_height",    "height",
+                    "local_height",   "deletes_applied",  "topic_schemas",
+                    "sender_brake",   "last_decision"};
 }
 /// Values to store. An empty text removes the row.
 using state_values = std::map<state_key, std::string>;

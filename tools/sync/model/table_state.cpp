@@ -20,9 +20,9 @@ void handle(table_state& state, const events::registered& event) {
 void handle(table_state& state, const events::created&) { state.is_created = true; }
 
 /// Each column remembers its field, which it gets again if the table returns to the file
-/// (R3.1).
+/// (R3.1). The table remembers whose rows it has, because no erasure reaches them now (R4.9).
 void handle(table_state& state, const events::left_file&) {
-  table_state remembered{.is_created = state.is_created};
+  table_state remembered{.chain = state.chain, .is_created = state.is_created};
   for (const auto& [name, column] : state.columns)
     remembered.columns[name] = {column.field};
   state = std::move(remembered);

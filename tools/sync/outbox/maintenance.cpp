@@ -90,6 +90,7 @@ result<void> rewind(local_database& local, const client::session& session,
   if (!recovered.lossless)
     TALLYMESH_CHECK(local.execute("delete_lost_erasures", {{"height", height}}));
   state_values values{{state_key::recoveries, std::to_string(session.recoveries.size())}};
+  if (!recovered.lossless) values[state_key::was_registered] = ""; // that can be lost too
   if (recovered.lossless && state.height <= height && state.erased_through <= height)
     return local.set_state(values);
   for (const auto& [key, present] : {std::pair(state_key::erased_through, state.erased_through),

@@ -158,6 +158,7 @@ private:
     for (const auto number : declared.counters)
       if (rules.may_read) rules.counters.insert(declared.fields[number].name);
     binding_.instance = builder_.state.instance;
+    binding_.recorded_fields = recorded_columns(state(), declared);
     const auto shared = binding_.shared_fields(),
                opaque = opaque_fields(declared, builder_.account, {});
     for (const auto& field : declared.fields) {

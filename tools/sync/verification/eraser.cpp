@@ -191,6 +191,8 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
   if (trail.state == finding::unsettled || !row.is_open()) return false;
   if (trail.state == finding::given_up)
     return stays(row, kept, "a person has kept a row that may be the erased one");
+  const bool is_in_table =
+      seen.values && where != whereabouts::elsewhere && row.stage != replaced;
   // Behind Kafka we cannot read the table. A dummy stands for the values that its events show.
   if (plan_.log.is_kafka && trail.has_values) seen.values = value_map{{"", true}};
   const bool is_logged = binding.is_logged(row.local_key);
@@ -219,8 +221,11 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
     sights_[row.number] = std::move(seen);
     return false;
   }
-  if (has_values || (seen.values && row.is_whole() && may_write))
-    return purge_table(row, binding, seen);
+  if (has_values || (seen.values && row.is_whole() && may_write)) {
+    TALLYMESH_TRY(const bool is_purged, purge_table(row, binding, seen));
+    if (!is_purged) return false;
+  }
+  if (is_in_table) return examine_unshared_columns(row, binding);
   if (seen.values || where != whereabouts::here || row.stage == replaced
       || row.stage == deleted)
     return true;
@@ -241,6 +246,38 @@ result<bool> eraser::examine_absence(erased_row& row, const table_binding& bindi
   if (!verified.suspicion.empty() || (!verified.comparing.empty() && verified.skipped.empty())
       || (binding.settings.sends() && table.sending != sending_phase::live))
     return stays(row, lost);
+  return true;
+}
+
+/// R4.9: a column that is no longer shared still has the values of that time. But the
+/// application can have written its own ones there since, and the chain no longer has the
+/// erased values to tell them apart. So we do not clear it, and the row counts as kept unless
+/// we can read the column and it is blank.
+result<bool> eraser::examine_unshared_columns(erased_row& row, const table_binding& binding) {
+  const auto erased = present_names(*binding.declared, row.scope.fields);
+  for (const auto& column : binding.local_columns(binding.table)) {
+    const auto recorded = binding.recorded_fields.find(column);
+    if (recorded == binding.recorded_fields.end()) continue;
+    const auto& name = recorded->second;
+    if (!row.is_whole() && !erased.contains(name)) continue;
+    TALLYMESH_TRY(const auto key, key_values(*binding.declared, row.local_key));
+    const auto rows = local_.select("read_matching_columns",
+                                    {{"table", binding.table.sql_name},
+                                     {"columns", identifier(column) + " as content"},
+                                     {"condition", binding.key_condition(local_.sql(), key)},
+                                     {"lock", sql_fragment()}});
+    if (!rows && rows.error().code != errc::forbidden) return rows.error();
+    const auto* field = binding.declared->find_field(name);
+    const auto is_blank = [&](const text_row& found) {
+      const auto& text = found["content"];
+      if (text.empty() || field == nullptr) return text.empty();
+      const auto content = typed_value(*field, text);
+      return content
+             && field_binding{field, {}, *binding.table.find(column)}.is_blank(*content);
+    };
+    if (!rows || !std::ranges::all_of(*rows, is_blank))
+      return stays(row, erasure_stage::kept, "it no longer synchronises the field " + name);
+  }
   return true;
 }
 
@@ -365,6 +402,8 @@ result<void> eraser::confirm(copy_registration& copy) {
   TALLYMESH_TRY(const auto settled_height, plan_.log.is_kafka ? rows_.read_new_orders() : 0);
   TALLYMESH_TRY(const auto awaited, copy.open_erasures(chain_));
   if (!awaited.empty()) TALLYMESH_CHECK(rows_.read_new_orders());
+  TALLYMESH_TRY(const auto state, awaited.empty() ? sync_state() : local_.state());
+  TALLYMESH_TRY(const auto left_behind, tables_left_behind(local_, state));
   TALLYMESH_TRY(const auto rows, rows_.read("true"));
   using place = std::pair<std::uint64_t, std::uint64_t>;
   std::map<place, std::vector<const erased_row*>> by_operation;
@@ -383,6 +422,9 @@ result<void> eraser::confirm(copy_registration& copy) {
     for (const auto* order : orders)
       if (order->stage == erasure_stage::kept)
         done = {done.height, done.position, erasure_outcome::kept, order->problem};
+      else if (left_behind.contains(order->key.table))
+        done = {done.height, done.position, erasure_outcome::kept,
+                "it no longer synchronises a table that has rows of " + order->key.table};
     unconfirmed.erase(at);
   }
   // A row that is kept stays in the application's table, but need not stay in our files.

@@ -48,6 +48,7 @@ private:
   result<bool> examine_mirror(erased_row& row, const table_binding& binding);
   result<bool> examine_table(erased_row& row, const table_binding& binding);
   result<bool> examine_absence(erased_row& row, const table_binding& binding);
+  result<bool> examine_unshared_columns(erased_row& row, const table_binding& binding);
   result<bool> purge_table(erased_row& row, const table_binding& binding, const sight& seen);
 
   result<sight> inspect_row(const erased_row& row, const table_binding& binding,

@@ -96,7 +96,12 @@ public:
                + (recovered->lossless ? ", without a loss" : "; sending lost changes again"));
     TALLYMESH_CHECK(set_up());
     TALLYMESH_TRY(const auto set_up_state, local_.state());
-    TALLYMESH_TRY(copy_, copy_registration::start(file_, chain_, set_up_state.instance));
+    TALLYMESH_TRY(copy_,
+                  copy_registration::start(file_, chain_, set_up_state.instance,
+                                           set_up_state.was_registered ? copy_start::again
+                                                                       : copy_start::first));
+    if (!set_up_state.was_registered && !file_.tables.empty())
+      TALLYMESH_CHECK(local_.set_state({{state_key::was_registered, "yes"}}));
     TALLYMESH_CHECK(detect_lost_rows());
 
     newest_plan_ = plan_;

@@ -87,7 +87,10 @@ private:
     TALLYMESH_TRY(rules_, rules_version(chain_, file_.files->tables));
     TALLYMESH_TRY(const auto names, store_.reader().list(""));
     TALLYMESH_CHECK(check_target(file_, chain_, store_.reader(), names));
-    TALLYMESH_TRY(copy_, copy_registration::start(file_, chain_, instance_of_export(file_)));
+    TALLYMESH_TRY(copy_,
+                  copy_registration::start(file_, chain_, instance_of_export(file_),
+                                           tables_among(names).empty() ? copy_start::first
+                                                                       : copy_start::again));
     for (const auto& table : file_.files->tables) {
       TALLYMESH_TRY(const auto contract, chain_.contract_of(table));
       auto& writer = writers_.emplace_back(*file_.files, store_, table,

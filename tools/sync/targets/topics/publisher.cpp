@@ -179,7 +179,9 @@ public:
           "their changes: "
               + joined(lost) + ". Save what you need, and run `tally sync discard " + file_.path
               + " --lost`. Until then no change is sent, and no erasure");
-    TALLYMESH_TRY(copy_, copy_registration::start(file_, chain_, instance_of_export(file_)));
+    TALLYMESH_TRY(copy_, copy_registration::start(file_, chain_, instance_of_export(file_),
+                                                  cursors_.topics.empty() ? copy_start::first
+                                                                          : copy_start::again));
     TALLYMESH_CHECK(open_writers());
     options_.on_started();
     for (auto& writer : writers_) {
