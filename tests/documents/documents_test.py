@@ -4,19 +4,16 @@
     tests/documents/documents_test.py BIN_DIRECTORY links|security|translation|readme|tutorial|GUIDE.md [ROOT]
 
 ROOT is the directory with the documents: by default the repository, or else an installed copy.
-
-In a block `sh`, each line is a command. In a block `console`, commands follow `$ `, and the other lines are their output, where
-`...` stands for any lines, and `…` for any text within a line. A command must succeed, unless its comment is `# exit code N`. A block whose first line is a comment
-with only the name of a file is written to that file. `<!-- test: COMMAND -->` prepares what the reader is told to have, such as a server.
-Other blocks are not run.
+README.md in this folder says which blocks are run, and what hooks are.
 """
-import dataclasses, itertools, pathlib, re, subprocess, sys, tempfile, textwrap
+import dataclasses, itertools, pathlib, re, shlex, subprocess, sys, tempfile, textwrap
 
 SOURCE = pathlib.Path(__file__).resolve().parents[2]
 TESTS = SOURCE / "tests"
 FENCED_BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.M | re.S)
 INDENTED_BLOCK = re.compile(r"(?<=\n\n)(?: {4}.*\n+)+")
-STEP = re.compile(r"^<!-- test: (.*?) -->$|" + FENCED_BLOCK.pattern, re.M | re.S)
+HEADING_OR_BLOCK = re.compile(r"^#+ (.*?)$|" + FENCED_BLOCK.pattern, re.M | re.S)
+HOOK = re.compile(r"^(?:before|after) .*\n", re.M)
 FILE_NAME = re.compile(r"(?:#|//|--|<!--) ([\w./-]+\.\w+)(?: -->)?")
 DEADLINE_S = 480
 # What differs from run to run.
@@ -33,29 +30,13 @@ UNSTABLE = re.compile(
         ]
     )
 )
-# `eventually COMMAND` repeats the command until it succeeds, and fails after 60 seconds. The setup scripts use it too.
-PRELUDE = """
-eventually() {
-  local deadline=$((SECONDS + 60))
-  until "$@"; do
-    ((SECONDS < deadline)) || return
-    sleep 0.05
-  done
-}
-nodes_agree() { tally status && tally compare; }
-"""
-# A person types more slowly than the nodes connect and exchange a block. The test waits for this instead,
-# unless hq is down, or the document has set `stops_node`.
-WAIT_FOR_NODES = (
-    "[ -v stops_node ] || [ ! -e mesh/hq/tallyd.pid ] || [ ! -d mesh/coop ] ||"
-    " (unset TALLYMESH_AS; eventually nodes_agree) &> /dev/null || exit"
-)
 
 
 @dataclasses.dataclass
 class Command:
     text: str
     shown_lines: list
+    heading: str = ""
 
     def exit_code(self):
         comment = re.search(r"# exit code (\d+)$", self.text)
@@ -69,24 +50,53 @@ def read(path):
 def parse(document):
     """Returns the commands of a document."""
     commands = []
-    for hidden, language, block in STEP.findall(read(document)):
+    heading, contract = "", None
+    for new_heading, language, block in HEADING_OR_BLOCK.findall(read(document)):
         block = textwrap.dedent(block)
         lines = block.replace("\\\n", "").splitlines()
-        if hidden:
-            commands.append(Command(hidden, ["..."]))
+        here_document = f"<< 'END_OF_FILE'\n{block}END_OF_FILE"
+        if new_heading:
+            heading = new_heading
         elif language == "console":
             for line in lines:
                 if line.startswith("$ "):
-                    commands.append(Command(line[2:], []))
+                    commands.append(Command(line[2:], [], heading))
                 else:
                     commands[-1].shown_lines.append(line)
+        elif language == "diff":
+            commands.append(Command(f'python3 "$TESTS/documents/apply_diff.py" {contract} {here_document}', [], heading))
         elif name := FILE_NAME.fullmatch(lines[0]):
-            commands.append(Command(f"cat > {name[1]} << 'END_OF_FILE'\n{block}END_OF_FILE", []))
+            commands.append(Command(f"cat > {name[1]} {here_document}", [], heading))
+            if language == "lua":
+                contract = name[1]
         elif language == "sh":
-            commands += [Command(line, ["..."]) for line in lines if line]
+            commands += [Command(line, ["..."], heading) for line in lines if line]
     if not commands:
         sys.exit(f"{document} has no commands")
     return commands
+
+
+def with_hooks(commands, script):
+    """Returns the commands with the hooks of the script between them. The rest of the script comes first, to define the functions."""
+    source = read(script)
+    hooks = {"before": [[] for _ in commands], "after": [[] for _ in commands]}
+    for line in HOOK.findall(source):
+        match shlex.split(line):
+            case [when, start, function]:
+                heading = None
+            case [when, start, "under", heading, function]:
+                pass
+            case _:
+                sys.exit(f"{script}: expected before|after COMMAND [under HEADING] FUNCTION:\n{line}")
+        found = [i for i, command in enumerate(commands) if command.text.startswith(start) and heading in (None, command.heading)]
+        if len(found) != 1:
+            sys.exit(f"{script}: this must match one command of the guide, but matches {len(found)}:\n{line}")
+        hooks[when][found[0]].append(Command(function, ["..."]))
+    # The definitions must print nothing, so a misspelt `before` fails as an unknown command.
+    steps = [Command(HOOK.sub("", source) + "true", [])]  # a script may define nothing
+    for before, command, after in zip(hooks["before"], commands, hooks["after"]):
+        steps += [*before, command, *after]
+    return steps
 
 
 def stable_part(line):
@@ -106,9 +116,10 @@ def run(commands, bin_directory, path="/usr/bin:/bin"):
         (scratch / "build/dev/bin").symlink_to(bin_directory)
         for folder in "configs", "contracts", "tests", "tools":
             (scratch / folder).symlink_to(SOURCE / folder)
-        script = [PRELUDE]
+        script = ['source "$TESTS/documents/functions.sh"']
         for number, command in enumerate(commands):
-            script += [f"{{ {command.text}\n}} &> {scratch}/{number}.out", f"echo $? > {scratch}/{number}.code", WAIT_FOR_NODES]
+            script += [f"{{ {command.text}\n}} &> {scratch}/{number}.out", f"echo $? > {scratch}/{number}.code"]
+            script += ["wait_for_nodes &> /dev/null || exit"]
         try:
             subprocess.run(
                 ["bash", "-c", "\n".join(script)],
@@ -146,11 +157,16 @@ def check_tutorial(bin_directory):
 
 
 def check_guide(bin_directory):
-    yield from run(parse(sys.argv[2]), bin_directory, f"{bin_directory}:/usr/bin:/bin")
+    guide = pathlib.Path(sys.argv[2])
+    name = guide.parent.name if guide.name == "README.md" else guide.stem.lower()
+    script = TESTS / "documents/hooks" / f"{name}.sh"
+    commands = with_hooks(parse(guide), script) if script.exists() else parse(guide)
+    # Some guides work in `mktemp -d`, and `run` stops only the meshes below its own directory.
+    yield from run([Command("export TMPDIR=$PWD", []), *commands], bin_directory, f"{bin_directory}:/usr/bin:/bin")
 
 
 def prose(document):
-    return STEP.sub("", read(document))
+    return FENCED_BLOCK.sub("", read(document))
 
 
 def link_targets(document):

@@ -1,8 +1,13 @@
 # shellcheck shell=bash
-# Starts the program that receives webhooks in API.md. It listens at $TARGET, and saves the first request in received.txt.
+# Hooks of API.md: the reader's program that receives webhooks.
 
-mkfifo receiver.port receiver.done
-python3 - << 'END' &> receiver.log &
+before 'tally node webhook add' start_receiver
+before 'cat received.txt' wait_for_webhook
+
+# The program listens at $TARGET, and saves the first request in received.txt.
+start_receiver() {
+  mkfifo receiver.port receiver.done
+  python3 - << 'END' &> receiver.log &
 import http.server, pathlib
 
 
@@ -23,9 +28,10 @@ server = http.server.HTTPServer(("127.0.0.1", 0), Receiver)
 pathlib.Path("receiver.port").write_text(f"{server.server_port}\n")
 server.serve_forever()
 END
-receiver_pid=$!
-trap 'kill "$receiver_pid"' EXIT
-TARGET=http://127.0.0.1:$(timeout 60 cat receiver.port)/events
-export TARGET
+  receiver_pid=$!
+  trap 'kill "$receiver_pid"' EXIT
+  TARGET=http://127.0.0.1:$(timeout 60 cat receiver.port)/events
+  export TARGET
+}
 
 wait_for_webhook() { timeout 60 cat receiver.done; }
