@@ -586,9 +586,10 @@ private:
     return with_hidden_as_null(std::move(fields));
   }
 
-  /// Goes back through the history of a row from the compared height. The first change is
-  /// `last`. If the state before a change equals the local row, that row is only outdated, and
-  /// this change says since when.
+  /// Goes back through the history of a row from the compared height, among its last 100
+  /// changes. The newest one that is no migration becomes `difference.last`. If the state
+  /// before a change equals the local row, that row is only outdated, and this change says
+  /// since when.
   result<void> explain(row_difference& difference) {
     const auto answer = client_.history(request_.table, key_parts(difference.key),
                                         {{"limit", 100}, {"follow", "false"}});

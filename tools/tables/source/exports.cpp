@@ -64,8 +64,9 @@ std::optional<std::string> unmarked_text(std::string_view content) {
   return is_utf8(out) ? std::optional(std::move(out)) : std::nullopt;
 }
 
-/// The finder gets no rules, so no column counts as used. It then takes at least those rows for
-/// totals that any reader does, whatever its mapping.
+/// We do not know with which mapping the export will be read. So the footer_finder gets no
+/// rules, and no column counts as used. It then takes at least as many rows for totals as any
+/// reader does.
 export_marker::export_marker(const contracts::table& table,
                              const std::vector<std::string>& names, bool is_for_people)
     : table_(table), is_for_people_(is_for_people),

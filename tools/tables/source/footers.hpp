@@ -1,6 +1,7 @@
 // Finds the lines of a table that are no records: totals, repeated headers, and notes such as
 // "Reviewed by". A total is left out only if the rows above it add up to it, and a word or the
-// user says that it is one. Its numbers alone refuse it. README.md has the rules. One thread.
+// user says that it is one, or it has only numbers and no key. Any other last line with these
+// sums is refused, unless that is likely to be chance. README.md has the rules. One thread.
 //
 // Both mistakes are costly. A total that is stored as a record doubles the sum of its column. A
 // record that is taken for a total, such as the customer "Total Energies", is lost. So where

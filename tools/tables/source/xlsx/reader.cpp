@@ -198,7 +198,9 @@ cell_value table_reader::state::take_cell(sheet_row& row, std::uint32_t column) 
   auto own = row.cells.extract(column);
   auto value = own ? std::move(own.mapped()) : cell_value();
   // A merged name applies to each of its rows, but a merged amount to all of them together. We
-  // cannot tell which it is, so the cell is unreadable.
+  // cannot tell which it is, so a covered cell is unreadable unless it has that value itself. A
+  // span can also be an array formula without a saved result; its cells then get the problem of
+  // the first one.
   if (const auto* span = rows->covering(column); span && span->value != value)
     value = span->is_formula ? span->value
                              : unreadable("the cell is merged with " + span->range.first.name()
