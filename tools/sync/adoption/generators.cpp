@@ -11,9 +11,9 @@ struct generator_state {
   bool is_beyond(std::int64_t key, std::int64_t other) const {
     return is_descending ? key < other : key > other;
   }
-  /// R7.4: a partner names the key, and a huge one would use up our generator. So its last
-  /// sixteenth is out of reach. One with fewer than 32 bits can be full in ordinary use, and
-  /// has no such reserve.
+  /// R7.4: a partner could insert a huge key, and so exhaust our generator if we followed it.
+  /// So we do not follow keys in the last sixteenth of its range. A generator with fewer than
+  /// 32 bits can fill up in ordinary use, so there we follow all keys within its range.
   bool is_reserved(std::int64_t key) const {
     const bool is_narrow = final_key > INT32_MIN && final_key < INT32_MAX;
     return is_beyond(key, is_narrow ? final_key : final_key - final_key / 16);

@@ -34,8 +34,9 @@ result<column_match> match_with_renames(const table_settings& table, const local
 }
 
 /// Gives a field the new name of its column. The old name stays as an alias, for partners that
-/// have not migrated yet. Keys and ciphertexts depend on the name of their field, so there only
-/// the column gets another name. So it does if the field cannot have exactly that one.
+/// have not migrated yet. Some fields keep their name, and the contract only records that of
+/// the column: key fields and encrypted ones, because keys and ciphertexts depend on the name,
+/// and those whose column has a name that the field cannot take.
 void follow_rename(table_draft& table, const std::string field, const std::string& column) {
   auto& type = table.find(field)->type;
   const auto name = new_field_name(table, column);

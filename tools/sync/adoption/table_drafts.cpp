@@ -196,8 +196,8 @@ private:
   }
 
   /// If a column says who writes a row, `party_in` needs it at the start of the key. If it was
-  /// no part of the local key, two owners could then store the same local key, which no
-  /// database would take. So that gets a unique index.
+  /// no part of the local key, two owners could then store rows with the same local key, which
+  /// no database would accept. So the fields of the local key get a unique index.
   void set_key(const name_list& columns, const std::string& owner_column) {
     table_.key = fields_of(columns);
     table_.has_owner = fields_.contains(owner_column);

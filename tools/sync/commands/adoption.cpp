@@ -3,8 +3,9 @@
 // yet. So a person learns of an obstacle before the nodes vote. `adopt` and `join` write
 // nothing while `findings::decisions` has one.
 //
-// Whether the log can be read shows fully only in such a plan. So these two try it first, and
-// call themselves again with their original options and triggers if it cannot.
+// Only such a plan shows for certain whether the log can be read. So if the user has chosen no
+// capture, `adopt` and `join` first plan with the log. If that would not work at once, they
+// start again with their original options and `--capture triggers`.
 #include "tools/sync/commands/adoption.hpp"
 
 #include "messages/encoding/encoding.hpp"

@@ -548,10 +548,11 @@ outcome send_corrected(const settings& file, const decision_options& options,
   return exit_code::ok;
 }
 
-/// `retry` and `discard`. They only mark rows of tally_held, the outbox or the inbox, and `run`
-/// does the rest. Without --yes, the command first counts what would be lost, and asks (R4.4).
-/// More can arrive while the question is open, so the marking checks the confirmed numbers
-/// again.
+/// `retry` and `discard`. They only change our own tables (tally_held, the outbox, the inbox or
+/// the state), and `run` does the rest. Without --yes, the command first counts what would be
+/// lost, and asks (R4.4). More can arrive while the question is open, so the confirmed numbers
+/// are checked again when the rows are marked. Held rows are decided first, with a question of
+/// their own.
 outcome carry_out(const settings& file, const decision_options& options, decision choice,
                   const invocation& args) {
   if (options.lost) return discard_lost(file, options, args);

@@ -21,9 +21,9 @@ public:
     return {};
   }
 
-  /// Runs the steps within a transaction that the caller rolls back. New tables stay until its
-  /// end, because later steps need them. Each other step is rolled back at once, which releases
-  /// its locks on the application's tables.
+  /// Runs the steps that create tables, triggers or publications, within a transaction that the
+  /// caller rolls back. New tables stay until its end, because later steps need them. Each
+  /// other step is rolled back at once, which releases its locks on the application's tables.
   result<void> run_steps() {
     TALLYMESH_TRY(const bool may_write, lets_application_write());
     for (const auto& step : may_write ? plan_.set_up : std::vector<set_up_step>()) {

@@ -114,10 +114,11 @@ struct plan {
   std::vector<foreign_key> foreign_keys;
 
   bool keeps_lost_rows = false; ///< see sync_state
-  /// Changes whenever the tables that receive must be loaded again.
+  /// Covers what decides the rows and values of the tables that receive. They must be loaded
+  /// again if it changes, and also after plan_builder::require_load.
   std::string load_version;
-  /// Changes whenever anything in `tables` or `problems` does. A running process compares it
-  /// with that of a new plan, to learn that it must change over.
+  /// Covers the problems, and what a running process relies on; `set_versions` lists it. That
+  /// process compares it with the version of a new plan, to learn that it must start again.
   std::string version;
 
   const table_binding* of_local(std::string_view local) const;

@@ -71,9 +71,9 @@ void select_tables(plan_builder& builder) {
   }
 }
 
-/// R8.7: if the table has generated only every n-th key, it has the keys of other writers by
-/// now. Its sequence cannot simply return to the increment 1, so the step leaves it, and tells
-/// a person what to run.
+/// R8.7: a sequence that has generated only every n-th key cannot simply return to the
+/// increment 1, because it could then generate keys that other writers have used. So the step
+/// leaves the sequence as it is, and tells a person what to run.
 set_up_step remove_triggers(const settings& file, const dialect& sql,
                             const catalog_snapshot& catalog, const std::string& name) {
   const auto& table = catalog.application_tables.at(name);

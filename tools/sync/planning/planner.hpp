@@ -6,8 +6,9 @@
 // there now, and has only the missing steps.
 //
 // The order of the steps matters. Triggers are created before the initial load reads the rows,
-// because a change in between would be in neither. A problem of one table blocks only that
-// table (R2.9).
+// because a change in between would be in neither. A problem of one table blocks that table and
+// the transactions that touch it, while the others go on (R2.9). Only the first set-up does not
+// begin while there is any problem.
 #pragma once
 
 #include "tools/sync/planning/plan.hpp"

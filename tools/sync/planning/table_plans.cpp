@@ -8,8 +8,9 @@ namespace tallymesh::tally::sync {
 namespace {
 
 /// Checks one table, and stops at its first problem. A table without one goes into
-/// plan::tables. Otherwise the problem goes into plan::problems, and a table of the application
-/// into plan::blocked. Steps and grants that were planned before the problem was found stay.
+/// plan::tables, except for a mirror that the account may no longer read, which is only
+/// emptied. Otherwise the problem goes into plan::problems, and a table of the application into
+/// plan::blocked. Steps and grants that were planned before the problem was found stay.
 class table_planner {
 public:
   table_planner(plan_builder& builder, const table_settings& table)
