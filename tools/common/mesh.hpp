@@ -42,14 +42,16 @@ struct gateway {
 
 enum class with_retired : bool { no, yes };
 /// The nodes that have a directory in a mesh directory: those of genesis in its order, then the
-/// others by name. In production, this is one. Errors: not_found, bad_config.
+/// others by name. In production, this is one. If all are retired, they are returned even with
+/// `with_retired::no`. Errors: not_found, bad_config.
 result<std::vector<std::string>> nodes_here(const std::filesystem::path& directory,
                                             with_retired all = with_retired::no);
 /// The gateways of these nodes, or the one of --url. For an account such as admin@mall, only
 /// those that keep its token.
 result<std::vector<gateway>> find_gateways(const gateway_options& where,
                                            with_retired all = with_retired::no);
-/// The gateway of --node, or the first one where the account has a token.
+/// The gateway of --url or --node. Otherwise the first one where the account has a token; for
+/// an account such as li-na@hq, another node than hq is preferred.
 result<gateway> find_gateway(const gateway_options& where);
 
 /// Where a mesh directory keeps the token of an account, for --as. Accounts of the node's own

@@ -8,8 +8,8 @@
 
 namespace tallymesh::tally {
 
-/// A private key file has 64 hexadecimal characters, and so would a public one. The label keeps
-/// anybody from publishing a private key.
+/// A private key file has 64 hexadecimal characters, and so would a public one. Without the
+/// label, a user could name the private file by mistake, and we would publish that key.
 inline constexpr std::string_view public_label = "tallymesh-public-key ";
 
 inline result<public_key> public_key_in(const std::string& file) {

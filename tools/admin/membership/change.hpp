@@ -2,9 +2,10 @@
 // Each command can be repeated, and then continues where the mesh is. Main thread.
 //
 // A change is first *decided* by the votes of a quorum, which can take days, because each
-// organisation runs the command itself. It is *in force* when it has taken effect; for new
-// voters, that needs a new epoch. The command can time out or be interrupted between any two
-// steps. So it does not remember its progress, but reads from the mesh which steps are done.
+// organisation runs the command itself. A node can decide its own move alone. A change is *in
+// force* when it has taken effect; for new voters, that needs a new epoch. The command can time
+// out or be interrupted between any two steps. So it does not remember its progress, but reads
+// from the mesh which steps are done.
 #pragma once
 
 #include "tools/common/membership/overview.hpp"

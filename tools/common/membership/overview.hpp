@@ -33,13 +33,14 @@ struct overview {
   std::string upgrade_text() const;
 };
 
-/// At least as new as the node's tables are at the call.
+/// Waits up to five seconds for an overview that is as new as the node's tables are at the
+/// call. After that, it returns an older one.
 result<overview> read_overview(client::connection& client);
 /// The content of a file `epochs`; not verified.
 result<std::string> read_epochs(client::connection& client);
 
-/// The gateways that answer: voters first, and `subject` last among them. Only one with --node
-/// or --url.
+/// The gateways that answer: voters first, and `subject` last among them. Only one with --node,
+/// --url, --token or another account than the default.
 result<std::vector<gateway>> answering_gateways(const gateway_options& where,
                                                 const std::string& subject);
 
