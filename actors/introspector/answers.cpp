@@ -192,7 +192,7 @@ static std::vector<copy_report> copies_out_of_step(const node::context& context)
   std::set<std::string> silent_nodes; // one copy stands for all of its node
   for (const auto& copy : list->copies) {
     const bool is_comparison = copy.kind == "comparison";
-    if (copy.state == "in_step" || (is_comparison && !copy.needs_person)) continue;
+    if (copy.state == "in_sync" || (is_comparison && !copy.needs_person)) continue;
     if (copy.cause == "node_silent" && !silent_nodes.insert(copy.node).second) continue;
     if (reports.size() == max_reports) break;
     reports.push_back({copy.node, copy.name, copy.account, copy.state, copy.cause,

@@ -41,7 +41,7 @@ constexpr cause_facts all_causes[] = {
     {cause::loading, "loading", state::behind, false},
     {cause::sending, "sending", state::behind, false},
     {cause::receiving, "receiving", state::behind, false},
-    {cause::none, "none", state::in_step, false},
+    {cause::none, "none", state::in_sync, false},
 };
 
 const cause_facts* facts_of(cause why) {
@@ -101,10 +101,10 @@ std::string_view to_string(state condition) {
     return "unknown";
   case state::behind:
     return "behind";
-  case state::in_step:
+  case state::in_sync:
     break;
   }
-  return "in_step";
+  return "in_sync";
 }
 
 std::string_view to_string(cause why) { return facts_of(why)->name; }

@@ -11,9 +11,9 @@ namespace tallymesh::contracts::copy_reports {
 constexpr std::string_view table_name = "distribution.copy_reports";
 constexpr std::size_t max_tables = 1000; ///< of a report, as in distribution.lua
 
-enum class state { differing, waiting, unknown, behind, in_step };
+enum class state { differing, waiting, unknown, behind, in_sync };
 
-/// Why a table of a copy is not in step. API.md, "Copies", explains each.
+/// Why a table of a copy is not in sync. API.md, "Copies", explains each.
 enum class cause {
   rows_differ,
   conflict,

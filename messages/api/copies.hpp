@@ -8,8 +8,8 @@ namespace tallymesh::api {
 
 /// Of a table. A contract and a copy have the worst one of their tables.
 struct copy_condition {
-  one_of<"differing", "waiting", "unknown", "behind", "in_step"> state;
-  std::string cause; ///< Such as rows_differ, conflict or silent; none if it is in step
+  one_of<"differing", "waiting", "unknown", "behind", "in_sync"> state;
+  std::string cause; ///< Such as rows_differ, conflict or silent; none if it is in sync
   bool needs_person = false;
   bool sends = false, receives = false;
   /// Since when the cause holds. If it is behind, the time of the oldest change that is missing
@@ -52,11 +52,11 @@ struct copy_list {
   std::uint64_t height = 0;
   std::int64_t now_ms = 0;
   std::int64_t total = 0;
-  std::int64_t in_step = 0;        ///< And without a difference in their last comparison
-  std::int64_t not_compared = 0;   ///< Of those in step: a table has had no comparison yet
+  std::int64_t in_sync = 0;        ///< And without a difference in their last comparison
+  std::int64_t not_compared = 0;   ///< Of those in sync: a table has had no comparison yet
   std::vector<copy_status> copies; ///< The worst first
 };
 BOOST_DESCRIBE_STRUCT(copy_list, (),
-                      (node, height, now_ms, total, in_step, not_compared, copies))
+                      (node, height, now_ms, total, in_sync, not_compared, copies))
 
 } // namespace tallymesh::api

@@ -124,7 +124,7 @@ struct sync_report : sync_progress {
     std::optional<std::uint64_t> lag_ms;      ///< With the causes sending and receiving
     std::optional<std::uint64_t> compared_ms; ///< Since 1970; left out if it never was
   };
-  /// What the node needs to tell the mesh whether the copy is in step.
+  /// What the node needs to tell the mesh whether the copy is in sync.
   struct copy_progress {
     std::string name; ///< In erasure.copies
     std::vector<table_condition> tables;

@@ -157,7 +157,7 @@ struct stale_token_report {
 };
 BOOST_DESCRIBE_STRUCT(stale_token_report, (), (account, day))
 
-/// A copy that is not in step, of any party that the node's administrator may know of.
+/// A copy that is not in sync, of any party that the node's administrator may know of.
 struct copy_report {
   std::string node, name, account;
   std::string state, cause; ///< as in api::copy_condition

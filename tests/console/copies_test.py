@@ -4,7 +4,7 @@
 The real size is --level1 10 --provinces 31. With --pictures DIRECTORY, the screens are saved while the faults last.
 
 A process counts as silent only after a minute. So all faults are injected at once, and the classes follow each
-other in the order of their names: AllInStep, Faults, Mended.
+other in the order of their names: AllInSync, Faults, Mended.
 """
 import base64
 import csv
@@ -131,7 +131,7 @@ def setUpModule():
     syncs = {party: Sync(party, *tables) for party, tables in tables_of.items()}
     assert compare_file("江苏省") == 0
     total = len(syncs) + 1
-    wait_for(lambda: mesh.get("/v1/copies")["in_step"] == total, lambda: mesh.get("/v1/copies"), START_S)
+    wait_for(lambda: mesh.get("/v1/copies")["in_sync"] == total, lambda: mesh.get("/v1/copies"), START_S)
     browser = Browser(scratch)
     unittest.addModuleCleanup(browser.driver.quit)
     log_in()
@@ -303,7 +303,7 @@ class Screen(unittest.TestCase):
         log_in(node, account)
 
 
-class AllInStep(Screen):
+class AllInSync(Screen):
     def test_the_first_page_is_green(self):
         browser.go("overview")
         self.assert_all_green()

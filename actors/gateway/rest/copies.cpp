@@ -1,4 +1,4 @@
-// Whether the copies of all parties are in step, and what this node learns about its own from
+// Whether the copies of all parties are in sync, and what this node learns about its own from
 // the reports of `tally sync`.
 #include "contracts/builtin/copies.hpp"
 #include "actors/gateway/rest/forms.hpp"

@@ -2,7 +2,7 @@
 // may believe the reports that are there. Pure; owned by the maintenance actor.
 //
 // Only changes go on the chain, so an old report looks the same as a current one. If a node
-// were cut off while its copies are in step, they would stay green for ever. Therefore a node
+// were cut off while its copies are in sync, they would stay green for ever. Therefore a node
 // also *vouches* for its reports, over its links and without a block, but only as long as it
 // can keep them true. Everybody shows the copies of a node that does not vouch as unknown.
 //
@@ -13,7 +13,7 @@
 //
 // The node pays for these operations, but the parties cause them. So each party has a budget.
 // When that is used up, a copy that changes is reported as flapping, which is never mistaken
-// for "in step", and stays so until the budget has recovered.
+// for "in sync", and stays so until the budget has recovered.
 #pragma once
 
 #include "actors/machines/maintenance/machine.hpp"

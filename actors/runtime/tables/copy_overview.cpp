@@ -165,7 +165,7 @@ private:
     std::map<std::string, std::size_t> listed_tables; // by party
     for (auto& copy : list_.copies) {
       ++list_.total;
-      if (cause_of(copy) == cause::none) ++list_.in_step;
+      if (cause_of(copy) == cause::none) ++list_.in_sync;
       if (cause_of(copy) == cause::none && !copy.compared_ms) ++list_.not_compared;
       for (auto& contract : copy.contracts)
         if ((listed_tables[copy.party] += contract.tables.size()) > max_listed_tables)

@@ -1,4 +1,4 @@
-// Which copies are in step, as one account may see it: for GET /v1/copies, the metrics and
+// Which copies are in sync, as one account may see it: for GET /v1/copies, the metrics and
 // `why`. It joins the register of copies with the reports of their nodes
 // (machines/health/copy_reporter.hpp). Errors are those of the ledger. Any thread.
 #pragma once

@@ -16,7 +16,7 @@ a_problem_is_shown_at_its_table_and_only_to_its_readers() {
   db 'create table people (id varchar(8) primary key, phone varchar(20), age int)'
   init 0 --both-ways items=trade.items --both-ways orders=trade.orders --both-ways people=trade.people
   start
-  eventually copies_satisfy '[.total, .in_step, .not_compared] == [1, 1, 1]'
+  eventually copies_satisfy '[.total, .in_sync, .not_compared] == [1, 1, 1]'
 
   db "insert into orders values ('A', 5000, null, null)"
   put items '{"id":1,"quantity":5}' '{"id":2,"quantity":6}'
@@ -53,7 +53,7 @@ a_table_is_unknown_until_it_is_compared() {
 
   start
   ended sync_unverified
-  eventually copies_satisfy '[.in_step, .not_compared] == [1, 0]'
+  eventually copies_satisfy '[.in_sync, .not_compared] == [1, 0]'
   stop
 }
 
@@ -64,7 +64,7 @@ a_copy_that_falls_behind_says_since_when() {
   init 0 --both-ways items=trade.items --both-ways orders=trade.orders
   limit_lag 1
   start
-  eventually copies_satisfy '.in_step == 1'
+  eventually copies_satisfy '.in_sync == 1'
 
   open_session 'begin; lock table items in share mode;'
   put items '{"id":1}'
@@ -72,7 +72,7 @@ a_copy_that_falls_behind_says_since_when() {
   copies_satisfy '.now_ms - .copies[0].since_ms | . > 1000 and . < 120000' || fail "$(cat "$scratch/out")"
 
   echo 'commit;' >&4
-  eventually copies_satisfy '.in_step == 1'
+  eventually copies_satisfy '.in_sync == 1'
   stop
 }
 
@@ -83,15 +83,15 @@ a_node_that_does_not_report_is_not_believed() {
   create_items
   share_items 1
   start
-  eventually copies_satisfy '.in_step == 1'
+  eventually copies_satisfy '.in_sync == 1'
 
   in_shell hq 'pause maintenance --for 60s'
   advised copies_unknown
-  copies_satisfy '.in_step == 0 and .copies[0].cause == "node_silent"' || fail "$(cat "$scratch/out")"
+  copies_satisfy '.in_sync == 0 and .copies[0].cause == "node_silent"' || fail "$(cat "$scratch/out")"
 
   in_shell hq 'resume maintenance'
   ended copies_unknown
-  eventually copies_satisfy '.in_step == 1'
+  eventually copies_satisfy '.in_sync == 1'
   stop
 }
 
@@ -114,5 +114,5 @@ a_compared_file_is_a_copy() {
   expect 0 "$tally" reconcile trade.counters own.csv --record nightly
   expect 0 "$tally" reconcile trade.counters own.csv
   ended comparison_differs
-  eventually copies_satisfy '[.total, .in_step, .not_compared] == [2, 2, 0]'
+  eventually copies_satisfy '[.total, .in_sync, .not_compared] == [2, 2, 0]'
 }

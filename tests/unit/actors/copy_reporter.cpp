@@ -99,13 +99,13 @@ BOOST_AUTO_TEST_CASE(a_node_whose_first_report_on_a_copy_never_arrives_stops_vou
   BOOST_TEST(!vouches);
 }
 
-BOOST_AUTO_TEST_CASE(a_process_that_died_with_its_node_is_never_vouched_for_as_in_step) {
+BOOST_AUTO_TEST_CASE(a_process_that_died_with_its_node_is_never_vouched_for_as_in_sync) {
   reporter = health::copy_reporter("hq");
   copy.observed.reset();
   for (int second = 0; second < 60; ++second) {
-    const bool was_in_step = stored_cause() == "none";
+    const bool was_in_sync = stored_cause() == "none";
     run(1);
-    BOOST_TEST_REQUIRE(!(vouches && was_in_step));
+    BOOST_TEST_REQUIRE(!(vouches && was_in_sync));
   }
   BOOST_TEST(stored_cause() == "silent");
   BOOST_TEST(vouches);

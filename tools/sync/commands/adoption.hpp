@@ -1,4 +1,4 @@
-// The subcommands that make a contract and a file from the catalog, and keep all three in step.
+// The subcommands that make a contract and a file from the catalog, and keep all three in sync.
 // Main thread.
 #pragma once
 

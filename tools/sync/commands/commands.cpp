@@ -376,7 +376,7 @@ outcome show_status(const settings& file, std::optional<status> now, const invoc
 void add_run(command& parent) {
   const auto once = std::make_shared<bool>();
   add_with_file(parent, "run",
-                "Create what is missing, and keep both sides in step.\nIt outlasts failures of "
+                "Create what is missing, and keep both sides in sync.\nIt outlasts failures of "
                 "the database and the mesh. "
                 "A second process waits until the first has ended.",
                 {"tally sync run sync.toml", "tally sync run sync.toml --once"},
@@ -1057,7 +1057,7 @@ void add_remove(command& parent) {
 void tallymesh::tally::add_sync(command& program) {
   auto& parent = program.add(
       "sync",
-      "Keep a database of your own in step with the chain.\nFor PostgreSQL, "
+      "Keep a database of your own in sync with the chain.\nFor PostgreSQL, "
       "MariaDB, MySQL and SQLite, and for others through Kafka and Debezium. "
       "Applications need only SQL. It also writes files for Spark, Trino and DuckDB.",
       {"tally sync adopt --db postgresql://tally@db/shop",

@@ -299,7 +299,7 @@ std::string to_toml(const settings& file) {
               + (file.files   ? "files"
                  : file.kafka ? "topics of Kafka"
                               : "a database")
-              + " in step with the chain. See `tally sync --help`.\n"
+              + " in sync with the chain. See `tally sync --help`.\n"
               + toml_line("name", file.name, "in metrics and in `why`");
   if (file.max_lag_seconds != settings().max_lag_seconds)
     text += "max_lag_seconds = " + std::to_string(file.max_lag_seconds) + "\n";

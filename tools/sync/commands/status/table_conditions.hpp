@@ -1,5 +1,5 @@
 // The state of a synchronisation table by table, for the node, which tells the mesh whether the
-// copy is in step. Others may know of some of its tables only, so each problem must be
+// copy is in sync. Others may know of some of its tables only, so each problem must be
 // attributed to its table. Errors are those of the database. One thread.
 #pragma once
 

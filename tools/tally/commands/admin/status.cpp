@@ -87,8 +87,8 @@ result<api::copy_list> read_copies(std::vector<client::connection>& clients,
 void print_copies(const api::copy_list& list) {
   if (list.total == 0) return;
   std::cout << '\n'
-            << painted(list.in_step == list.total ? colour::green : colour::bold,
-                       grouped(list.in_step) + " of " + grouped(list.total)
+            << painted(list.in_sync == list.total ? colour::green : colour::bold,
+                       grouped(list.in_sync) + " of " + grouped(list.total)
                            + (list.total == 1 ? " copy in sync" : " copies in sync"))
             << (list.not_compared == 0
                     ? ""
@@ -101,10 +101,10 @@ void print_copies(const api::copy_list& list) {
   };
   std::vector<std::vector<cell>> lines;
   for (const auto& copy : list.copies) {
-    if (copy.state == "in_step") continue;
+    if (copy.state == "in_sync") continue;
     std::vector<std::string> contracts;
     for (const auto& contract : copy.contracts)
-      if (contract.state != "in_step") contracts.push_back(contract.contract);
+      if (contract.state != "in_sync") contracts.push_back(contract.contract);
     lines.push_back({copy.party + "/" + copy.name,
                      std::string(copy.kind),
                      joined(contracts),

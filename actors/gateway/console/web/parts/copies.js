@@ -32,8 +32,8 @@ export function useCopies() {
 }
 
 export const toCopy = ({ party, kind, name }) => to(['copy', party, kind, name]);
-export const isInStep = ({ state }) => state === 'in_step';
-export const toneOfCopy = (condition) => (isInStep(condition) ? 'good' : condition.needs_person ? 'bad' : 'warn');
+export const isInSync = ({ state }) => state === 'in_sync';
+export const toneOfCopy = (condition) => (isInSync(condition) ? 'good' : condition.needs_person ? 'bad' : 'warn');
 
 /** A few words for a badge, such as "3 rows differ". `nowMs` is that of the response. */
 export function conditionText({ state, count, since_ms }, nowMs) {

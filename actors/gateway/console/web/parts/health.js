@@ -39,7 +39,7 @@ export const confirmsChanges = (mesh) => mesh.verdict === 'idle' || mesh.verdict
 
 /** Working nodes are green only if all copies are known to be in sync. With `belowCopies`, the page has already said if they are not. */
 function verdictOfCopies(copies, belowCopies) {
-  const troubled = copies && copies.total - copies.in_step;
+  const troubled = copies && copies.total - copies.in_sync;
   if (troubled === 0) return ['good', t('verdict.well')];
   return troubled && !belowCopies ? ['warn', t('verdict.copies', { n: troubled }), '#/copies'] : ['plain', t('verdict.nodes_well')];
 }

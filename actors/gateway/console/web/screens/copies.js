@@ -6,7 +6,7 @@ import {
   causeText,
   conditionText,
   CopyLine,
-  isInStep,
+  isInSync,
   nameOfCopy,
   NoCurrentCopies,
   SilentNodeLine,
@@ -24,19 +24,19 @@ import { to } from '../routes.js';
 import { html, useMemo, useState } from '../ui.js';
 
 const maxLines = 6;
-const worstFirst = ['differing', 'waiting', 'unknown', 'behind', 'in_step'];
+const worstFirst = ['differing', 'waiting', 'unknown', 'behind', 'in_sync'];
 
-function Figure({ of: { total, in_step, not_compared, copies, now_ms }, children }) {
+function Figure({ of: { total, in_sync, not_compared, copies, now_ms }, children }) {
   const needPerson = copies.filter((copy) => copy.needs_person).length;
   const oldestMs = copies
-    .filter(isInStep)
+    .filter(isInSync)
     .flatMap(tablesOf)
     .reduce((oldest, { compared_ms = Infinity }) => Math.min(oldest, compared_ms), Infinity);
   // Reports travel on the chain, so none arrives while the mesh stands still.
   const isLive = live.mesh && confirmsChanges(live.mesh);
-  const tone = needPerson ? 'bad' : in_step === total && isLive ? 'good' : 'warn';
+  const tone = needPerson ? 'bad' : in_sync === total && isLive ? 'good' : 'warn';
   const notes = [
-    in_step < total && t(needPerson ? 'copies.need_person' : 'copies.troubled', { n: total - in_step, urgent: needPerson }),
+    in_sync < total && t(needPerson ? 'copies.need_person' : 'copies.troubled', { n: total - in_sync, urgent: needPerson }),
     not_compared > 0 && t('copies.not_compared', { n: not_compared }),
     oldestMs < Infinity && t('copies.oldest', { time: duration(now_ms - oldestMs) }),
     !isLive && t('copies.outdated'),
@@ -45,7 +45,7 @@ function Figure({ of: { total, in_step, not_compared, copies, now_ms }, children
     <section class="glance ${tone}">
       <div class="summary">
         <${Icon} name=${tone} />
-        <div class="grow"><h2 aria-live="polite">${t('copies.figure', { in_step, total, n: total === 1 ? 1 : in_step })}</h2><p>${notes.filter(Boolean).join(' ')}</p></div>
+        <div class="grow"><h2 aria-live="polite">${t('copies.figure', { in_sync, total, n: total === 1 ? 1 : in_sync })}</h2><p>${notes.filter(Boolean).join(' ')}</p></div>
       </div>
       ${children}
     </section>`;
@@ -56,7 +56,7 @@ function Troubles({ of: { copies, now_ms } }) {
   const titleOfTable = useTableTitles();
   const [expanded, setExpanded] = useState(false);
   const groups = Map.groupBy(
-    copies.filter((copy) => !isInStep(copy)),
+    copies.filter((copy) => !isInSync(copy)),
     (copy) => (copy.cause === 'node_silent' ? copy.node : copy),
   );
   const lines = Array.from(groups.values(), (group) =>
@@ -122,7 +122,7 @@ function Grid({ of: { copies, now_ms }, filter, setFilter }) {
   const cells = copies
     .filter(({ party, node, name }) => [party, node, name].some((word) => word.toLowerCase().includes(text)))
     .flatMap(cellsOf)
-    .filter(({ condition }) => !filter.onlyTroubled || !isInStep(condition));
+    .filter(({ condition }) => !filter.onlyTroubled || !isInSync(condition));
   const [parties, contracts] = [axisOf(cells, 'party'), axisOf(cells, 'contract')];
   return html`
     <div class="card copies">

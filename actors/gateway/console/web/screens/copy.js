@@ -6,7 +6,7 @@ import { Card, Empty, Facts, Line, Page, Table, withCode } from '../parts/basics
 import {
   causeText,
   Condition,
-  isInStep,
+  isInSync,
   nameOfCopy,
   NoCurrentCopies,
   tablesOf,
@@ -51,7 +51,7 @@ function Advice({ copy, cause, isNamed }) {
 }
 
 function ToDo({ copy }) {
-  const causes = [...new Set([copy, ...tablesOf(copy)].filter((condition) => !isInStep(condition)).map(({ cause }) => cause))];
+  const causes = [...new Set([copy, ...tablesOf(copy)].filter((condition) => !isInSync(condition)).map(({ cause }) => cause))];
   const { admin, home } = live.session;
   return (
     causes.length > 0 &&
@@ -72,7 +72,7 @@ function Details({ copy, nowMs }) {
   const titleOfTable = useTableTitles();
   const tone = toneOfCopy(copy);
   const notes = [
-    copy.since_ms && !isInStep(copy) && t('copy.since', { date: time(copy.since_ms), time: duration(nowMs - copy.since_ms) }),
+    copy.since_ms && !isInSync(copy) && t('copy.since', { date: time(copy.since_ms), time: duration(nowMs - copy.since_ms) }),
     copy.count > 0 && copy.state !== 'differing' && t('copy.waiting', { n: copy.count }),
   ];
   const columns = [
@@ -82,7 +82,7 @@ function Details({ copy, nowMs }) {
       'wrapped',
     ],
     [t('state'), (table) => html`<${Condition} of=${table} nowMs=${nowMs} />`],
-    [t('copy.cause'), (table) => (isInStep(table) ? '–' : causeText(table)), 'wrapped wide'],
+    [t('copy.cause'), (table) => (isInSync(table) ? '–' : causeText(table)), 'wrapped wide'],
     [t('copy.direction'), directionOf, 'wide'],
     [t('copy.last_compared'), lastCompared, 'wrapped'],
   ];

@@ -4,7 +4,7 @@ import { duration, list, number, t, time } from '../format.js';
 import { live, now, useLive, useLoad } from '../live.js';
 import { MustSign, SetDisplayName } from '../parts/admin.js';
 import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Loaded, Page, Unknown, withCode } from '../parts/basics.js';
-import { CopyLine, isInStep, NoCurrentCopies, useCopies, useTableTitles } from '../parts/copies.js';
+import { CopyLine, isInSync, NoCurrentCopies, useCopies, useTableTitles } from '../parts/copies.js';
 import { erasureFindings, findingsOf, keyFindings, sickFirst, toneOf, Verdict } from '../parts/health.js';
 import { Links, Load, useLinks } from '../parts/network.js';
 import { DisplayName, presentIn } from '../parts/party.js';
@@ -114,7 +114,7 @@ function Findings({ name, node }) {
   const findings = node ? findingsOf(node, live.why) : [];
   const copies = useCopies();
   const titleOfTable = useTableTitles();
-  const troubled = copies.current?.copies.filter((copy) => !isInStep(copy) && [copy.party, copy.node].includes(name));
+  const troubled = copies.current?.copies.filter((copy) => !isInSync(copy) && [copy.party, copy.node].includes(name));
   const isWell = findings.length === 0 && troubled?.length === 0;
   return (
     (node || !isWell) &&

@@ -6,8 +6,8 @@ export default {
     '各参与方保存共享数据的数据库和文件。仅显示您有权读取的数据表。',
   ],
   'copies.figure': [
-    '{in_step} of {total} {total|copy|copies} of the data {n|is|are} in sync.',
-    '{total} 个数据副本中，{in_step} 个同步正常。',
+    '{in_sync} of {total} {total|copy|copies} of the data {n|is|are} in sync.',
+    '{total} 个数据副本中，{in_sync} 个同步正常。',
   ],
   'copies.troubled': ['{n} {n|is|are} not.', '其余 {n} 个需要关注。'],
   'copies.need_person': ['{n} {n|is|are} not, and {urgent} {urgent|needs|need} a person.', '其余 {n} 个中有 {urgent} 个需要人工处理。'],
@@ -74,7 +74,7 @@ export default {
     '可用 `tally reconcile --record NAME` 重新比对，或用 `DELETE /v1/comparisons/NAME` 删除该比对。',
   ],
 
-  'copy.state.in_step': ['In sync', '同步正常'],
+  'copy.state.in_sync': ['In sync', '同步正常'],
   'copy.state.behind': ['Behind', '落后'],
   'copy.state.behind.time': ['Behind by {time}', '落后 {time}'],
   'copy.state.unknown': ['Unknown', '状态未知'],

@@ -19,7 +19,7 @@ export default {
 
   // Legend
   'picture.hosted': ['Hosted party', '托管的参与方'],
-  'picture.in_step': ['Copy in sync', '副本同步正常'],
+  'picture.in_sync': ['Copy in sync', '副本同步正常'],
   'picture.links.up': ['{n} of {total} {total|link|links} up', '{total} 条链路中 {n} 条正常'],
   'picture.links.unknown': ['{n} unknown', '{n} 条未知'],
   'picture.links.none': ['Links unknown', '链路状态未知'],

@@ -2,7 +2,7 @@
 // A `party` is that of /v1/parties with its `copies`, and under a contract its `role`. `view` is described in picture.js.
 import { clauses, list, t } from '../../format.js';
 import { live } from '../../live.js';
-import { conditionText, isInStep, toCopy, toneOfCopy } from '../../parts/copies.js';
+import { conditionText, isInSync, toCopy, toneOfCopy } from '../../parts/copies.js';
 import { toneOf } from '../../parts/health.js';
 import { Icon } from '../../parts/icons.js';
 import { DisplayName } from '../../parts/party.js';
@@ -64,7 +64,7 @@ function stateOf(party, health) {
 
 /** Where copies have no names, those in trouble get them here. If the node is silent, that says it all. */
 function CopyNotes({ parties, view }) {
-  const copies = parties.flatMap((party) => party.copies).filter((copy) => !isInStep(copy) && copy.cause !== 'node_silent');
+  const copies = parties.flatMap((party) => party.copies).filter((copy) => !isInSync(copy) && copy.cause !== 'node_silent');
   copies.sort((a, b) => a.rank - b.rank);
   return html`
     ${copies.slice(0, maxNotes).map(

@@ -20,7 +20,7 @@ const maxNodesInOneRow = 5;
 const maxDetailedItems = 30; // parties and copies
 const maxNamedInTier = 8; // hosted parties
 const maxNamedHolders = 5;
-const legendTones = { in_step: 'good', behind: 'warn', unknown: 'warn', waiting: 'bad', differing: 'bad' };
+const legendTones = { in_sync: 'good', behind: 'warn', unknown: 'warn', waiting: 'bad', differing: 'bad' };
 
 /** The query of the address, and a function that changes it. A new address would load the screen again, and take the focus from the control. */
 function useQuery() {
@@ -84,7 +84,7 @@ const Legend = ({ links }) => html`
     ${Object.entries(legendTones).map(
       ([state, tone]) => html`
       <li class=${tone}>
-        <${CopyMark} of=${{ kind: 'database', state }} />${t(state === 'in_step' ? 'picture.in_step' : `copy.state.${state}`)}
+        <${CopyMark} of=${{ kind: 'database', state }} />${t(state === 'in_sync' ? 'picture.in_sync' : `copy.state.${state}`)}
       </li>`,
     )}
     <li class="links">
