@@ -39,16 +39,16 @@ T most_common(const std::vector<node_digest>& nodes, Of key_of) {
   return best;
 }
 
-std::optional<table_state> state_of(const node_digest& x, const std::string& table) {
-  const auto found = x.tables.find(table);
-  return found == x.tables.end() ? std::nullopt : std::optional(found->second);
+std::optional<table_state> state_of(const node_digest& node, const std::string& table) {
+  const auto found = node.tables.find(table);
+  return found == node.tables.end() ? std::nullopt : std::optional(found->second);
 }
 
-std::string records_text(const std::optional<table_state>& x) {
-  if (!x) return "no such table";
-  if (x->digest == damaged) return "its stored rows are damaged";
-  const auto digest = x->digest.empty() ? "" : ", digest " + x->digest.substr(0, 12);
-  return std::to_string(x->records) + " records" + digest;
+std::string records_text(const std::optional<table_state>& state) {
+  if (!state) return "no such table";
+  if (state->digest == damaged) return "its stored rows are damaged";
+  const auto digest = state->digest.empty() ? "" : ", digest " + state->digest.substr(0, 12);
+  return std::to_string(state->records) + " records" + digest;
 }
 
 } // namespace

@@ -72,9 +72,9 @@ result<statement> statement_of(certified_table table, const json::value& node,
   return statement{std::move(table), signer};
 }
 
-result<void> check_statement(statement& x, const signer_list& asked) {
-  return asked.check(x.signed_by, [&](const auto&... signed_by) {
-    return tallymesh::check(x.table, signed_by...);
+result<void> check_statement(statement& claim, const signer_list& asked) {
+  return asked.check(claim.signed_by, [&](const auto&... signed_by) {
+    return tallymesh::check(claim.table, signed_by...);
   });
 }
 

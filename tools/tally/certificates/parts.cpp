@@ -32,17 +32,17 @@ result<void> check_heading(const json::value& file, std::string_view kind,
   return {};
 }
 
-result<bytes> raw_at(const json::value& x, std::string_view field, std::size_t size) {
-  auto raw = from_hex(text_at(x, field));
+result<bytes> raw_at(const json::value& object, std::string_view field, std::size_t size) {
+  auto raw = from_hex(text_at(object, field));
   if (!raw || raw->size() != size)
     return malformed_certificate("expected " + std::to_string(size)
                                  + " bytes in hexadecimal as \"" + std::string(field) + "\"");
   return std::move(*raw);
 }
 
-result<digest> digest_at(const json::value& x, std::string_view field) {
+result<digest> digest_at(const json::value& object, std::string_view field) {
   digest out;
-  TALLYMESH_TRY(const auto raw, raw_at(x, field, out.raw.size()));
+  TALLYMESH_TRY(const auto raw, raw_at(object, field, out.raw.size()));
   std::copy(raw.begin(), raw.end(), out.raw.begin());
   return out;
 }
@@ -152,30 +152,30 @@ void proof_basis::add_to(std::vector<std::vector<cell>>& lines) const {
 
 // --- signers
 
-result<signer_list::signer> signer_list::signer_at(const json::value& x) const {
-  const auto name = text_at(x, "node");
+result<signer_list::signer> signer_list::signer_at(const json::value& object) const {
+  const auto name = text_at(object, "node");
   const auto at = std::ranges::find(nodes, name, &entry::name);
   if (at == nodes.end())
     return make_error(errc::conflict, "the certificate names node " + name.substr(0, 64)
                                           + ", which was not asked to sign it");
   signer out{static_cast<std::size_t>(at - nodes.begin()), {}};
-  TALLYMESH_TRY(const auto raw, raw_at(x, "signature", out.signed_by.raw.size()));
+  TALLYMESH_TRY(const auto raw, raw_at(object, "signature", out.signed_by.raw.size()));
   std::copy(raw.begin(), raw.end(), out.signed_by.raw.begin());
   return out;
 }
 
-result<void> signer_list::check(signer& x, const verifier& matches) const {
-  const auto& node = nodes[x.place];
+result<void> signer_list::check(signer& signatory, const verifier& matches) const {
+  const auto& node = nodes[signatory.place];
   const auto is_by = [&](const public_key& key) {
     credentials keys;
     keys.domain = domain;
     keys.verify = [&](node_index, bytes_view message, const signature& signature) {
       return tallymesh::verify(key, message, signature);
     };
-    return matches(node.number, x.signed_by, keys);
+    return matches(node.number, signatory.signed_by, keys);
   };
-  x.is_proven = std::ranges::any_of(node.proven, is_by);
-  if (x.is_proven || is_by(node.key)) return {};
+  signatory.is_proven = std::ranges::any_of(node.proven, is_by);
+  if (signatory.is_proven || is_by(node.key)) return {};
   return make_error(errc::bad_signature,
                     "invalid certificate: the signature of " + node.name + " does not match");
 }

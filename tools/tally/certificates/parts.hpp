@@ -32,8 +32,8 @@ result<void> check_heading(const json::value& file, std::string_view kind,
                            const configs::genesis& mesh);
 
 /// Bytes of this size in hexadecimal. Errors: malformed.
-result<bytes> raw_at(const json::value& x, std::string_view field, std::size_t size);
-result<digest> digest_at(const json::value& x, std::string_view field);
+result<bytes> raw_at(const json::value& object, std::string_view field, std::size_t size);
+result<digest> digest_at(const json::value& object, std::string_view field);
 
 /// What the verifier has from a source that it trusts, and never from the certificate.
 struct trust_anchor {
@@ -98,9 +98,9 @@ struct signer_list {
   std::vector<std::string> trusted; ///< to know the voters
 
   /// The members `node` and `signature`. Errors: malformed, conflict (not in the list).
-  result<signer> signer_at(const json::value& x) const;
+  result<signer> signer_at(const json::value& object) const;
   /// Sets `is_proven`. Errors: bad_signature.
-  result<void> check(signer& x, const verifier& matches) const;
+  result<void> check(signer& signatory, const verifier& matches) const;
   /// For a statement about the block with this height and time. Errors: conflict (the epoch
   /// had ended before), not_found (no voter has signed, so nothing is proven).
   result<proof_basis> basis(const std::vector<signer>& checked, block_height height,

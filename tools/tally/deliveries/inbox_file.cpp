@@ -131,9 +131,9 @@ result<void> inbox_file::read_all() {
   return {};
 }
 
-std::string inbox_file::line_of(std::string_view inbox, const delivery& x) {
-  return std::string(number_mark) + std::to_string(x.number) + std::string(inbox_mark)
-         + json_quoted(inbox) + x.rest;
+std::string inbox_file::line_of(std::string_view inbox, const delivery& received) {
+  return std::string(number_mark) + std::to_string(received.number) + std::string(inbox_mark)
+         + json_quoted(inbox) + received.rest;
 }
 
 result<void> inbox_file::append(const std::vector<delivery>& all) {

@@ -41,7 +41,7 @@ public:
   result<void> append(const std::vector<delivery>& all);
 
   /// The line for a delivery, without the newline.
-  static std::string line_of(std::string_view inbox, const delivery& x);
+  static std::string line_of(std::string_view inbox, const delivery& received);
 
 private:
   inbox_file(std::string path, std::string inbox, int file)

@@ -428,8 +428,9 @@ void add_account(command& program) {
   };
   static constexpr const char* scope_help =
       "metrics, read, decrypt, write, settle or erase; write:crm is for one contract";
-  const auto of_account = [&](auto& x) {
-    x.first.argument("NAME", x.second->name, "Name of the account, such as li-na or li-na@hq");
+  const auto of_account = [&](auto& command_and_options) {
+    command_and_options.first.argument("NAME", command_and_options.second->name,
+                                       "Name of the account, such as li-na or li-na@hq");
   };
   {
     auto add = sub("add",

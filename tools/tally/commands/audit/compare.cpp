@@ -27,9 +27,9 @@ struct compare_options {
 /// With more tables, each one gets a line instead of a column.
 constexpr std::size_t max_table_columns = 5;
 
-std::string records_of(const node_digest& x, const std::string& table) {
-  const auto found = x.tables.find(table);
-  return found == x.tables.end() ? "-" : grouped(found->second.records);
+std::string records_of(const node_digest& node, const std::string& table) {
+  const auto found = node.tables.find(table);
+  return found == node.tables.end() ? "-" : grouped(found->second.records);
 }
 
 /// One line for each table, one column for each node.

@@ -24,13 +24,16 @@ struct discrepancy_options {
   bool all = false;
 };
 
-bool has_ended(const json::value& x) {
-  return text_at(x, "state") == "closed" || text_at(x, "state") == "withdrawn";
+bool has_ended(const json::value& discrepancy) {
+  return text_at(discrepancy, "state") == "closed"
+         || text_at(discrepancy, "state") == "withdrawn";
 }
 
 /// The node that must act next.
-std::string waits_for(const json::value& x) {
-  return has_ended(x) ? "" : text_at(x, text_at(x, "agreed") == "to" ? "from" : "to");
+std::string waits_for(const json::value& discrepancy) {
+  return has_ended(discrepancy)
+             ? ""
+             : text_at(discrepancy, text_at(discrepancy, "agreed") == "to" ? "from" : "to");
 }
 
 result<std::int64_t> opened_before_ms(const std::string& age) {
@@ -44,17 +47,19 @@ result<std::int64_t> opened_before_ms(const std::string& age) {
                                           + ", expected a time such as 30m, 12h or 7d");
 }
 
-bool is_selected(const discrepancy_options& options, const json::value& x) {
+bool is_selected(const discrepancy_options& options, const json::value& discrepancy) {
   const auto& party = options.party;
-  if (!party.empty() && text_at(x, "from") != party && text_at(x, "to") != party) return false;
-  if (!options.state.empty()) return text_at(x, "state") == options.state;
-  return options.all || !has_ended(x);
+  if (!party.empty() && text_at(discrepancy, "from") != party
+      && text_at(discrepancy, "to") != party)
+    return false;
+  if (!options.state.empty()) return text_at(discrepancy, "state") == options.state;
+  return options.all || !has_ended(discrepancy);
 }
 
 /// "in 3 h 5 min", or "late by 2 min 1 s".
-cell due_text(const json::value& x) {
-  const auto due = number_at(x, "due_ms");
-  if (due == 0 || has_ended(x)) return cell::missing();
+cell due_text(const json::value& discrepancy) {
+  const auto due = number_at(discrepancy, "due_ms");
+  if (due == 0 || has_ended(discrepancy)) return cell::missing();
   const auto left = std::chrono::milliseconds(due - wall_clock_ms());
   if (left.count() >= 0) return "in " + duration_text(left);
   return {"late by " + duration_text(-left), colour::red};

@@ -59,13 +59,13 @@ result<void> write_report(const std::string& file, const reconcile_result& outco
 }
 
 /// Names the rows that the file of corrections does not contain.
-void name_rows_if(const reconcile_result& x,
+void name_rows_if(const reconcile_result& outcome,
                   const std::function<bool(const row_difference&)>& is_named,
                   const std::string& title) {
   constexpr std::size_t max_rows = 100;
   std::size_t count = 0;
   std::vector<std::string> names;
-  for (const auto& each : x.differences)
+  for (const auto& each : outcome.differences)
     if (is_named(each) && ++count <= max_rows)
       names.push_back(each.key.empty() ? "line " + std::to_string(each.line) : each.key);
   if (count == 0) return;
@@ -75,21 +75,22 @@ void name_rows_if(const reconcile_result& x,
   std::cerr << '\n';
 }
 
-void name_rows(const reconcile_result& x, row_difference::kind kind, const std::string& why) {
+void name_rows(const reconcile_result& outcome, row_difference::kind kind,
+               const std::string& why) {
   name_rows_if(
-      x, [&](const row_difference& row) { return row.type == kind; },
+      outcome, [&](const row_difference& row) { return row.type == kind; },
       "not in it, because they are " + why);
 }
 
-void name_undecryptable_rows(const reconcile_result& x) {
+void name_undecryptable_rows(const reconcile_result& outcome) {
   const auto has_marker = [&](const row_difference& row) {
     return std::ranges::count(row.fields, cause::undecryptable, &field_difference::why) > 0
-           || std::ranges::any_of(x.compared, [&](const std::string& name) {
+           || std::ranges::any_of(outcome.compared, [&](const std::string& name) {
                 const auto* held = find(row.chain, name);
                 return held != nullptr && !unreadable_cause(*held).empty();
               });
   };
-  name_rows_if(x, has_marker,
+  name_rows_if(outcome, has_marker,
                "not added or not fully corrected, because a value cannot be decrypted");
 }
 

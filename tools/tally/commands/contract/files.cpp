@@ -104,9 +104,9 @@ std::vector<std::string> unique_warnings(const contracts::contract& declared) {
   return warnings;
 }
 
-json::value as_json(const contracts::contract& x) {
+json::value as_json(const contracts::contract& contract) {
   json::array tables, actions;
-  for (const auto& table : x.tables) {
+  for (const auto& table : contract.tables) {
     tables.push_back({{"table", table.full_name},
                       {"fields", table.fields.size()},
                       {"indexes", table.indexes.size()}});
@@ -115,12 +115,12 @@ json::value as_json(const contracts::contract& x) {
       readers[table.fields[each.number].name] = decrypting_nodes_text(each);
     if (!readers.empty()) tables.back().as_object()["encrypted"] = std::move(readers);
   }
-  for (const auto& action : x.actions)
+  for (const auto& action : contract.actions)
     actions.push_back({{"action", action.name}, {"doc", action.doc}});
-  const auto warnings = unique_warnings(x);
-  return {{"contract", x.name},
-          {"version", x.version},
-          {"digest", x.source.hex()},
+  const auto warnings = unique_warnings(contract);
+  return {{"contract", contract.name},
+          {"version", contract.version},
+          {"digest", contract.source.hex()},
           {"tables", std::move(tables)},
           {"actions", std::move(actions)},
           {"warnings", json::array(warnings.begin(), warnings.end())}};

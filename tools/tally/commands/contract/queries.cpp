@@ -132,8 +132,8 @@ exit_code run_status(const contract_options& options, const invocation& args) {
   if (const auto added = add_running_steps(client, *all); !added) return report(added.error());
   if (!options.all && options.proposal.empty()) std::erase_if(*all, proposal_has_ended);
   std::sort(all->begin(), all->end(), [](const json::value& a, const json::value& b) {
-    const auto place = [](const json::value& x) {
-      return std::pair(number_at(x, "height"), number_at(x, "position"));
+    const auto place = [](const json::value& entry) {
+      return std::pair(number_at(entry, "height"), number_at(entry, "position"));
     };
     return place(a) < place(b);
   });

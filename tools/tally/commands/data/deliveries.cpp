@@ -158,13 +158,13 @@ result<void> read_late(client::connection& client, std::int64_t now, matrix& int
   return {};
 }
 
-cell cell_of(const delivery& x, std::int64_t now) {
+cell cell_of(const delivery& delivery, std::int64_t now) {
   static const std::map<std::string, std::string> words = {{"handed_over", "handed over"},
                                                            {"party_left", "party left"}};
-  const auto found = words.find(x.state);
-  auto text = found == words.end() ? x.state : found->second;
-  if (x.late(now)) return {text + ", late", colour::red};
-  return {text, x.state == "handed_over" ? colour::green : colour::none};
+  const auto found = words.find(delivery.state);
+  auto text = found == words.end() ? delivery.state : found->second;
+  if (delivery.late(now)) return {text + ", late", colour::red};
+  return {text, delivery.state == "handed_over" ? colour::green : colour::none};
 }
 
 void print_columns(const matrix& all, std::int64_t now) {

@@ -79,25 +79,30 @@ json::array refused_as_json(const load_summary& done) {
   return out;
 }
 
-json::value dry_run_as_json(const store_result& x) {
-  const auto& done = x.done;
-  return {{"not_tried", done.stored},       {"new", done.created},
-          {"changed", done.changed},        {"returned", done.returned},
-          {"unchanged", done.unchanged},    {"refused", done.refused},
-          {"encoding", x.encoding},         {"sheet", x.sheet},
-          {"footers", x.footers.to_json()}, {"first_refused", refused_as_json(done)}};
+json::value dry_run_as_json(const store_result& outcome) {
+  const auto& done = outcome.done;
+  return {{"not_tried", done.stored},
+          {"new", done.created},
+          {"changed", done.changed},
+          {"returned", done.returned},
+          {"unchanged", done.unchanged},
+          {"refused", done.refused},
+          {"encoding", outcome.encoding},
+          {"sheet", outcome.sheet},
+          {"footers", outcome.footers.to_json()},
+          {"first_refused", refused_as_json(done)}};
 }
 
-json::value as_json(const store_result& x) {
-  const auto& done = x.done;
+json::value as_json(const store_result& outcome) {
+  const auto& done = outcome.done;
   const auto ms = std::max<std::int64_t>(1, done.took.count());
   return {{"stored", done.stored},
           {"unchanged", done.unchanged},
           {"refused", done.refused},
           {"first_refused", refused_as_json(done)},
-          {"encoding", x.encoding},
-          {"sheet", x.sheet},
-          {"footers", x.footers.to_json()},
+          {"encoding", outcome.encoding},
+          {"sheet", outcome.sheet},
+          {"footers", outcome.footers.to_json()},
           {"resent", done.resent},
           {"last_height", done.last_height},
           {"took_ms", ms},
@@ -125,9 +130,9 @@ std::string refused_text(const load_summary& done) {
                  grouped(done.refused) + " refused");
 }
 
-std::string source_text(const store_result& x) {
-  if (!x.sheet.empty()) return "; read " + printable(x.sheet);
-  return x.encoding == text::utf8 ? "" : "; read as " + x.encoding;
+std::string source_text(const store_result& outcome) {
+  if (!outcome.sheet.empty()) return "; read " + printable(outcome.sheet);
+  return outcome.encoding == text::utf8 ? "" : "; read as " + outcome.encoding;
 }
 
 void print_dry_run(const store_result& stored) {
@@ -145,12 +150,12 @@ void print_dry_run(const store_result& stored) {
   std::cout << source_text(stored) << '\n';
 }
 
-void print(const store_result& x) {
-  const auto& done = x.done;
+void print(const store_result& outcome) {
+  const auto& done = outcome.done;
   const auto ms = static_cast<std::uint64_t>(std::max<std::int64_t>(1, done.took.count()));
   std::cout << grouped(done.stored) << " stored, " << grouped(done.unchanged) << " unchanged, "
             << refused_text(done) << " in " << duration_text(done.took) << ", "
-            << grouped(done.all() * 1000 / ms) << " a second" << source_text(x) << '\n';
+            << grouped(done.all() * 1000 / ms) << " a second" << source_text(outcome) << '\n';
 }
 
 result<std::vector<gateway>> chosen_gateways(const store_options& options) {

@@ -113,10 +113,10 @@ void add_rules(command& group) {
   auto& defines =
       add_action(group, "currency", "Define a currency, or change its default credit limit.",
                  {"tally settle currency CNY --decimals 2 --limit 1000000"}, currency,
-                 "define_currency", [](const settle_options& x, json::object& to) {
-                   to["currency"] = x.first;
-                   to["decimals"] = static_cast<std::int64_t>(x.decimals);
-                   to["limit"] = x.second;
+                 "define_currency", [](const settle_options& options, json::object& to) {
+                   to["currency"] = options.first;
+                   to["decimals"] = static_cast<std::int64_t>(options.decimals);
+                   to["limit"] = options.second;
                  });
   defines.argument("CURRENCY", currency->first, "Name of the currency, at most 8 characters");
   defines.option("--decimals", currency->decimals, "Number of decimals", 0, 4);
@@ -125,9 +125,9 @@ void add_rules(command& group) {
   const auto limit = std::make_shared<settle_options>();
   auto& limits = add_action(group, "limit", "Set the credit limit of a party.",
                             {"tally settle limit coop 250000"}, limit, "set_limit",
-                            [](const settle_options& x, json::object& to) {
-                              to["party"] = x.first;
-                              to["limit"] = x.second;
+                            [](const settle_options& options, json::object& to) {
+                              to["party"] = options.first;
+                              to["limit"] = options.second;
                             });
   limits.argument("PARTY", limit->first, "Name of the party");
   limits.argument("AMOUNT", limit->second, "Maximum amount that it can owe");
@@ -139,9 +139,9 @@ void add_rules(command& group) {
       "Set who can manage currencies, limits, periods, disputes, rules, "
       "transfers or statements, or who reads all books besides level 1.",
       {"tally settle rule limits 'treasurer@hq, level1'", "tally settle rule books service"},
-      rule, "set_rule", [](const settle_options& x, json::object& to) {
-        to["rule"] = x.first;
-        to["may"] = x.second;
+      rule, "set_rule", [](const settle_options& options, json::object& to) {
+        to["rule"] = options.first;
+        to["may"] = options.second;
       });
   rules.argument(
       "RULE", rule->first,
@@ -150,8 +150,8 @@ void add_rules(command& group) {
 }
 
 void add_periods(command& group) {
-  const auto period = [](const settle_options& x, json::object& to) {
-    to["period"] = x.period;
+  const auto period = [](const settle_options& options, json::object& to) {
+    to["period"] = options.period;
   };
   const auto opened = std::make_shared<settle_options>();
   add_action(group, "open", "Open a period. New entries belong to it.",
@@ -181,10 +181,10 @@ void add_periods(command& group) {
   const auto paid = std::make_shared<settle_options>();
   auto& pays = add_action(group, "paid", "Confirm that a payment has arrived.",
                           {"tally settle paid 2026-11 coop 1250.50"}, paid, "paid",
-                          [](const settle_options& x, json::object& to) {
-                            to["period"] = x.period;
-                            to["from"] = x.first;
-                            to["amount"] = x.second;
+                          [](const settle_options& options, json::object& to) {
+                            to["period"] = options.period;
+                            to["from"] = options.first;
+                            to["amount"] = options.second;
                           });
   pays.argument("PERIOD", paid->period, "Name of the period");
   pays.argument("FROM", paid->first, "Node that paid");
@@ -193,10 +193,10 @@ void add_periods(command& group) {
 }
 
 void add_disputes(command& group) {
-  const auto entry = [](const settle_options& x, json::object& to) {
-    to["payer"] = x.first;
-    to["number"] = x.second;
-    if (!x.third.empty()) to["reason"] = x.third;
+  const auto entry = [](const settle_options& options, json::object& to) {
+    to["payer"] = options.first;
+    to["number"] = options.second;
+    if (!options.third.empty()) to["reason"] = options.third;
   };
   const auto add = [&](std::string name, std::string description,
                        std::vector<std::string> examples, const char* action) {
@@ -223,14 +223,14 @@ void add_transfers(command& group) {
       add_action(group, "transfer", "Record that your party owes another party an amount.",
                  {"tally settle transfer hq 1250.50 --reference 'invoice 17'",
                   "tally settle transfer hq 80 --table orders.orders --key sd,mall,A-17"},
-                 moved, "transfer", [](const settle_options& x, json::object& to) {
-                   to["to"] = x.first;
-                   to["amount"] = x.second;
-                   to["reference"] = x.reference;
-                   to["table"] = x.table;
-                   to["key"] = x.key;
-                   to["corrects"] = x.corrects;
-                   if (!x.period.empty()) to["period"] = x.period;
+                 moved, "transfer", [](const settle_options& options, json::object& to) {
+                   to["to"] = options.first;
+                   to["amount"] = options.second;
+                   to["reference"] = options.reference;
+                   to["table"] = options.table;
+                   to["key"] = options.key;
+                   to["corrects"] = options.corrects;
+                   if (!options.period.empty()) to["period"] = options.period;
                  });
   transfer.argument("TO", moved->first, "Node that receives the amount");
   transfer.argument("AMOUNT", moved->second, "Amount");
