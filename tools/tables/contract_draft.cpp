@@ -153,19 +153,19 @@ std::size_t limit_for(std::size_t max_length) {
   return out;
 }
 
-std::string text_type(const column_profile& x, std::vector<std::string>& unsure) {
-  if (x.is_code())
-    return "text{max=" + std::to_string(x.max_length) + ", min=" + std::to_string(x.max_length)
-           + "}";
-  if (x.choices.size() > 1 && x.choices.size() <= max_choices
-      && x.values >= 20 * x.choices.size()) {
-    unsure.push_back(x.field + ": are these all values that it can have?");
+std::string text_type(const column_profile& profile, std::vector<std::string>& unsure) {
+  if (profile.is_code())
+    return "text{max=" + std::to_string(profile.max_length)
+           + ", min=" + std::to_string(profile.max_length) + "}";
+  if (profile.choices.size() > 1 && profile.choices.size() <= max_choices
+      && profile.values >= 20 * profile.choices.size()) {
+    unsure.push_back(profile.field + ": are these all values that it can have?");
     std::string all;
-    for (const auto& each : x.choices)
+    for (const auto& each : profile.choices)
       all += (all.empty() ? "" : ", ") + json_quoted(each);
     return "one_of{" + all + "}";
   }
-  return "text{max=" + std::to_string(limit_for(x.max_length)) + "}";
+  return "text{max=" + std::to_string(limit_for(profile.max_length)) + "}";
 }
 
 struct field_draft {

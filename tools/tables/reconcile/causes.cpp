@@ -8,7 +8,7 @@
 
 namespace tallymesh::tally {
 
-std::string_view to_string(cause x) {
+std::string_view to_string(cause reason) {
   static constexpr std::string_view texts[cause_count] = {
       "another value",
       "missing in yours",
@@ -20,7 +20,7 @@ std::string_view to_string(cause x) {
       "only whitespace, letter case or character width differ",
       "only leading zeros differ",
       "the value on the chain cannot be decrypted"};
-  return texts[static_cast<std::size_t>(x)];
+  return texts[static_cast<std::size_t>(reason)];
 }
 
 namespace {

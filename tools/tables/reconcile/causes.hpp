@@ -23,7 +23,7 @@ enum class cause : std::uint8_t {
 };
 constexpr std::size_t cause_count = 10;
 /// "only the letter case differs", for a summary.
-std::string_view to_string(cause x);
+std::string_view to_string(cause reason);
 
 std::string_view without_leading_zeros(std::string_view text);
 

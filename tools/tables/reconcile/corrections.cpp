@@ -18,13 +18,13 @@ bool is_text_cell(text::cell_type type) {
 using new_values = std::vector<std::pair<std::string, value>>;
 
 /// What to write into the row; nothing if it needs no correction.
-new_values wanted_in(const reconcile_result& x, const row_difference& row) {
+new_values wanted_in(const reconcile_result& outcome, const row_difference& row) {
   new_values out;
   if (row.type == row_difference::kind::different)
     for (const auto& each : row.fields)
       out.emplace_back(each.field, each.chain);
   if (row.type == row_difference::kind::only_chain)
-    for (const auto& name : x.compared) {
+    for (const auto& name : outcome.compared) {
       const auto* held = find(row.chain, name);
       out.emplace_back(name, held == nullptr ? value() : *held);
     }
@@ -37,7 +37,7 @@ new_values wanted_in(const reconcile_result& x, const row_difference& row) {
 }
 
 /// The source is read once more, so a line may hold another row now.
-result<void> check_same_row(const reconcile_result& x, const contracts::table& table,
+result<void> check_same_row(const reconcile_result& outcome, const contracts::table& table,
                             const row_difference& row, std::string_view object) {
   json::object key_fields;
   const auto parsed = parse_json(object);
@@ -49,7 +49,7 @@ result<void> check_same_row(const reconcile_result& x, const contracts::table& t
     if (const auto key = contracts::key_of(table, typed); key && *key == row.encoded_key)
       return {};
   return error{errc::conflict,
-               "no corrections: the rows of " + x.file
+               "no corrections: the rows of " + outcome.file
                    + " or their order have changed; use ORDER BY in a "
                      "query, or compare an export",
                "no_corrections"};
@@ -64,9 +64,9 @@ bool is_formula(const std::string& text) {
 /// For sources with columns.
 class csv_corrections {
 public:
-  csv_corrections(const reconcile_result& x, const row_source& source,
+  csv_corrections(const reconcile_result& outcome, const row_source& source,
                   const contracts::table& table, row_reader reader)
-      : outcome_(x), source_(source), table_(table), reader_(std::move(reader)),
+      : outcome_(outcome), source_(source), table_(table), reader_(std::move(reader)),
         form_(reader_.form()),
         types_(reader_.columns().size(),
                reader_.is_query() ? cell_type::text : cell_type::untyped) {
@@ -285,11 +285,12 @@ result<corrections> json_corrections(const reconcile_result& outcome,
 
 } // namespace
 
-result<corrections> corrections_of(const reconcile_result& x, const row_source& original,
+result<corrections> corrections_of(const reconcile_result& outcome, const row_source& original,
                                    const contracts::table& table) {
-  for (const auto& row : x.differences)
+  for (const auto& row : outcome.differences)
     if (row.type == row_difference::kind::unreadable && row.encoded_key.empty()
-        && row.fault.code != unclear_footer && x.count(row_difference::kind::only_chain) > 0)
+        && row.fault.code != unclear_footer
+        && outcome.count(row_difference::kind::only_chain) > 0)
       return error{errc::malformed,
                    "no corrections: the key in line " + std::to_string(row.line)
                        + " cannot be read, so it is not known which rows you lack",
@@ -297,8 +298,8 @@ result<corrections> corrections_of(const reconcile_result& x, const row_source& 
   auto source = original;
   source.set_target(table);
   TALLYMESH_TRY(auto reader, row_reader::open(source));
-  if (!reader.has_columns()) return json_corrections(x, table, std::move(reader));
-  return csv_corrections(x, source, table, std::move(reader)).make();
+  if (!reader.has_columns()) return json_corrections(outcome, table, std::move(reader));
+  return csv_corrections(outcome, source, table, std::move(reader)).make();
 }
 
 } // namespace tallymesh::tally

@@ -19,7 +19,7 @@ struct corrections {
 /// The rows that differ or that are only on the chain, with the values of the chain. Columns
 /// that are not compared keep their values, and are empty in added rows. Errors: those of the
 /// file; bad_config (names the column and the value if the mapping cannot be reversed).
-result<corrections> corrections_of(const reconcile_result& x, const row_source& original,
+result<corrections> corrections_of(const reconcile_result& outcome, const row_source& original,
                                    const contracts::table& table);
 
 } // namespace tallymesh::tally

@@ -58,13 +58,13 @@ std::string lost_zeros::warning() const {
          + std::to_string(first_line_) + ": " + example_;
 }
 
-void name_lost_zeros(reconcile_result& x) {
+void name_lost_zeros(reconcile_result& outcome) {
   using kind = row_difference::kind;
   std::map<std::string_view, const std::string*> on_chain;
-  for (const auto& each : x.differences)
+  for (const auto& each : outcome.differences)
     if (each.type == kind::only_chain && configs::is_digits(each.key))
       on_chain.emplace(without_leading_zeros(each.key), &each.key);
-  for (auto& each : x.differences) {
+  for (auto& each : outcome.differences) {
     if (each.type != kind::only_yours || !configs::is_digits(each.key)) continue;
     const auto found = on_chain.find(without_leading_zeros(each.key));
     if (found != on_chain.end() && found->second->size() > each.key.size())

@@ -30,6 +30,6 @@ private:
 };
 
 /// Says so if a row that is only in the own data is on the chain with leading zeros.
-void name_lost_zeros(reconcile_result& x);
+void name_lost_zeros(reconcile_result& outcome);
 
 } // namespace tallymesh::tally

@@ -325,10 +325,11 @@ private:
 
   /// Adds the rows that the node has read to `node_rows`.
   remote_table table_of(client::connection& node, std::atomic<std::uint64_t>& node_rows) const {
-    const auto ask = [&](const comparison::question& x) -> result<comparison::answer> {
-      const auto raw = encode(x);
-      TALLYMESH_TRY(const auto answer,
-                    node.compare(request_.table, {raw.begin(), raw.end()}, x.height));
+    const auto ask =
+        [&](const comparison::question& next_question) -> result<comparison::answer> {
+      const auto raw = encode(next_question);
+      TALLYMESH_TRY(const auto answer, node.compare(request_.table, {raw.begin(), raw.end()},
+                                                    next_question.height));
       TALLYMESH_TRY(auto decoded, decode<comparison::answer>(as_bytes(answer)));
       node_rows += decoded.all.rows;
       return decoded;
@@ -448,17 +449,17 @@ private:
   }
 
   /// Compares a row that both sides have. False if it is equal as far as it can be compared.
-  bool compare_row(row_difference& x, const value_map& yours, bytes_view stored) {
+  bool compare_row(row_difference& difference, const value_map& yours, bytes_view stored) {
     const auto chain = with_hidden_as_null(contracts::stored_row(stored));
     for (const auto& name : out_.compared)
       if (const auto* held = find(chain, name); held != nullptr && held->is_null())
         ++out_.hidden_in_rows[name];
-    x.type = kind::different;
-    x.problem.clear();
-    x.fields = differing(yours, chain);
-    if (request_.keeps_rows) x.chain = chain;
-    out_.equal += x.fields.empty() ? 1 : 0;
-    return !x.fields.empty();
+    difference.type = kind::different;
+    difference.problem.clear();
+    difference.fields = differing(yours, chain);
+    if (request_.keeps_rows) difference.chain = chain;
+    out_.equal += difference.fields.empty() ? 1 : 0;
+    return !difference.fields.empty();
   }
 
   std::string key_of(const value_map& row) const {

@@ -12,27 +12,29 @@ namespace {
 
 using kind = row_difference::kind;
 
-std::string change_text(const chain_change& x) {
-  return time_text(x.time_ms) + " by " + x.author;
+std::string change_text(const chain_change& change) {
+  return time_text(change.time_ms) + " by " + change.author;
 }
 
 } // namespace
 
-std::string story_of(const row_difference& x) {
-  if (x.outdated_since)
-    return "right until " + time_text(x.outdated_since->time_ms) + ", then "
-           + (x.outdated_since->action == "delete" ? "deleted" : "changed") + " by "
-           + x.outdated_since->author;
-  if (!x.problem.empty()) return x.problem;
-  if (x.may_be_hidden) return "not among the rows that you may read";
-  if (x.type == kind::repeated) return "an earlier line has the same key";
-  if (!x.last)
-    return x.type == kind::only_yours && x.is_explained ? "was never on the chain" : "";
-  return x.last->action + " " + change_text(*x.last);
+std::string story_of(const row_difference& difference) {
+  if (difference.outdated_since)
+    return "right until " + time_text(difference.outdated_since->time_ms) + ", then "
+           + (difference.outdated_since->action == "delete" ? "deleted" : "changed") + " by "
+           + difference.outdated_since->author;
+  if (!difference.problem.empty()) return difference.problem;
+  if (difference.may_be_hidden) return "not among the rows that you may read";
+  if (difference.type == kind::repeated) return "an earlier line has the same key";
+  if (!difference.last)
+    return difference.type == kind::only_yours && difference.is_explained
+               ? "was never on the chain"
+               : "";
+  return difference.last->action + " " + change_text(*difference.last);
 }
 
-std::string_view title_of(kind x) {
-  switch (x) {
+std::string_view title_of(kind type) {
+  switch (type) {
   case kind::only_yours:
     return "only in yours";
   case kind::only_chain:
@@ -47,20 +49,21 @@ std::string_view title_of(kind x) {
   return "";
 }
 
-std::string cause_text(const row_difference& x) {
+std::string cause_text(const row_difference& difference) {
   std::string cause_text;
-  for (const auto& field : x.fields)
+  for (const auto& field : difference.fields)
     cause_text += (cause_text.empty() ? "" : "; ") + field.field + ": "
                   + std::string(to_string(field.why));
   if (!cause_text.empty()) return cause_text;
-  const bool lost_zeros = x.type == kind::only_yours && !x.problem.empty();
-  return std::string(title_of(x.type)) + (lost_zeros ? ", probably without leading zeros" : "");
+  const bool lost_zeros = difference.type == kind::only_yours && !difference.problem.empty();
+  return std::string(title_of(difference.type))
+         + (lost_zeros ? ", probably without leading zeros" : "");
 }
 
-std::vector<std::pair<std::string, cause_group>> causes_of(const reconcile_result& x,
+std::vector<std::pair<std::string, cause_group>> causes_of(const reconcile_result& outcome,
                                                            const row_text& name_of) {
   std::map<std::string, cause_group> all;
-  for (const auto& each : x.differences) {
+  for (const auto& each : outcome.differences) {
     auto& into = all[name_of(each)];
     ++into.rows;
     into.outdated += each.outdated_since.has_value();
@@ -71,16 +74,16 @@ std::vector<std::pair<std::string, cause_group>> causes_of(const reconcile_resul
   return sorted;
 }
 
-std::vector<std::string> not_compared(const reconcile_result& x) {
+std::vector<std::string> not_compared(const reconcile_result& outcome) {
   std::vector<std::string> names;
-  for (const auto& each : x.hidden)
+  for (const auto& each : outcome.hidden)
     names.push_back(each + " (you may not read it)");
-  for (const auto& [field, rows] : x.hidden_in_rows)
+  for (const auto& [field, rows] : outcome.hidden_in_rows)
     names.push_back(field + " (you may not read it in " + grouped(rows)
                     + (rows == 1 ? " row)" : " rows)"));
-  for (const auto& each : x.ignored)
+  for (const auto& each : outcome.ignored)
     names.push_back(each + " (ignored)");
-  if (const auto rows = x.retired_lines.size(); rows > 0)
+  if (const auto rows = outcome.retired_lines.size(); rows > 0)
     names.push_back(grouped(rows) + (rows == 1 ? " row" : " rows") + " (retired on the chain)");
   return names;
 }
@@ -90,57 +93,60 @@ std::string equal_rows_text(std::uint64_t equal, std::uint64_t yours, std::uint6
          + grouped(yours) + " in yours and " + grouped(chain) + " on the chain";
 }
 
-std::string verdict_of(const reconcile_result& x) {
-  const auto count = x.differences.size();
+std::string verdict_of(const reconcile_result& outcome) {
+  const auto count = outcome.differences.size();
   const auto verdict =
       count == 0 ? "equal" : grouped(count) + (count == 1 ? " difference" : " differences");
-  const auto rest = not_compared(x);
+  const auto rest = not_compared(outcome);
   return rest.empty() ? verdict : verdict + "; not compared: " + joined(rest);
 }
 
-json::value json_of(const value& x) {
-  if (const auto why = unreadable_cause(x); !why.empty()) {
+json::value json_of(const value& field_value) {
+  if (const auto why = unreadable_cause(field_value); !why.empty()) {
     json::object marker;
     marker[contracts::encryption::unreadable_member] = std::string(why);
     return json::value(std::move(marker));
   }
-  if (const auto* number = x.as<std::int64_t>()) return *number;
-  if (const auto* flag = x.as<bool>()) return *flag;
-  return x.is_null() ? json::value() : json::value(x.to_text());
+  if (const auto* number = field_value.as<std::int64_t>()) return *number;
+  if (const auto* flag = field_value.as<bool>()) return *flag;
+  return field_value.is_null() ? json::value() : json::value(field_value.to_text());
 }
 
 namespace {
 
-cell cell_of(const value& x) { return x.is_null() ? cell::missing() : cell(x.to_text()); }
+cell cell_of(const value& field_value) {
+  return field_value.is_null() ? cell::missing() : cell(field_value.to_text());
+}
 
-std::string place_of(const reconcile_result& x) {
-  return x.table + " at height " + std::to_string(x.height)
-         + (x.time_ms == 0 ? "" : " (" + time_text(x.time_ms) + ")");
+std::string place_of(const reconcile_result& outcome) {
+  return outcome.table + " at height " + std::to_string(outcome.height)
+         + (outcome.time_ms == 0 ? "" : " (" + time_text(outcome.time_ms) + ")");
 }
 
 const std::vector<column> row_columns{{"key"},   {"line", true}, {"field"},
                                       {"yours"}, {"chain"},      {"on the chain"}};
 
 /// One line for each field that differs, with the columns above.
-std::vector<std::vector<cell>> lines_of(const row_difference& x) {
-  const cell key = x.key.empty() ? cell::missing() : x.key;
-  const cell number = x.line == 0 ? cell::missing() : std::to_string(x.line);
+std::vector<std::vector<cell>> lines_of(const row_difference& difference) {
+  const cell key = difference.key.empty() ? cell::missing() : difference.key;
+  const cell number = difference.line == 0 ? cell::missing() : std::to_string(difference.line);
   std::vector<std::vector<cell>> lines;
-  for (const auto& each : x.fields)
+  for (const auto& each : difference.fields)
     lines.push_back({key, number, each.field, cell_of(each.local(each.yours)),
-                     cell_of(each.local(each.chain)), story_of(x)});
+                     cell_of(each.local(each.chain)), story_of(difference)});
   if (lines.empty())
-    lines.push_back({key, number, std::string(title_of(x.type)), "", "", story_of(x)});
+    lines.push_back(
+        {key, number, std::string(title_of(difference.type)), "", "", story_of(difference)});
   return lines;
 }
 
-json::value json_of(const std::optional<chain_change>& x) {
-  if (!x) return nullptr;
-  return {{"height", x->height},
-          {"time_ms", x->time_ms},
-          {"author", x->author},
-          {"action", x->action},
-          {"operation", x->operation}};
+json::value json_of(const std::optional<chain_change>& change) {
+  if (!change) return nullptr;
+  return {{"height", change->height},
+          {"time_ms", change->time_ms},
+          {"author", change->author},
+          {"action", change->action},
+          {"operation", change->operation}};
 }
 
 std::string escaped(std::string_view text) {
@@ -159,12 +165,12 @@ std::string escaped(std::string_view text) {
 }
 
 /// For each field, the number of values that are the chain's with whitespace around them.
-std::map<std::string, std::size_t> settled_by_trimming(const reconcile_result& x) {
+std::map<std::string, std::size_t> settled_by_trimming(const reconcile_result& outcome) {
   field_rule trimmed;
   trimmed.as = reading_as::text;
   trimmed.trim = true;
   std::map<std::string, std::size_t> counts;
-  for (const auto& row : x.differences)
+  for (const auto& row : outcome.differences)
     for (const auto& field : row.fields)
       if (field.why == cause::whitespace
           && *read_value(trimmed, field.yours.to_text()) == field.chain.to_text())
@@ -266,9 +272,9 @@ json::value as_json(const reconcile_result& outcome) {
   return out;
 }
 
-std::string as_csv(const reconcile_result& x) {
+std::string as_csv(const reconcile_result& outcome) {
   std::vector<std::vector<cell>> rows;
-  for (const auto& each : x.differences)
+  for (const auto& each : outcome.differences)
     for (auto& line : lines_of(each))
       rows.push_back(std::move(line));
   return csv_text(row_columns, rows);

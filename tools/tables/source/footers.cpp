@@ -501,9 +501,10 @@ bool footer_finder::resembles_records(const text::text_row& row) const {
   if (!row.problem.empty()) return false;
   if (has_text_mark(row)) return true;
   if (!is_record(row)) return false;
-  const bool lacks_numbers = !has_number(row) && std::ranges::any_of(sums_, [](const auto& x) {
-    return x.numbers > x.others;
-  });
+  const bool lacks_numbers =
+      !has_number(row) && std::ranges::any_of(sums_, [](const auto& column) {
+        return column.numbers > column.others;
+      });
   return !has_unusual_label(row) && !has_totals(row) && (!lacks_numbers || has_usual_text(row));
 }
 

@@ -145,13 +145,14 @@ mapping_guess guess_rules(const contracts::table& table, std::vector<sampled_col
       same = std::ranges::find_if(
           columns, [&](const auto& x) { return plain_name(x.name) == plain_name(field.name); });
     if (same == columns.end())
-      same = std::ranges::find_if(columns, [&](const auto& x) {
+      same = std::ranges::find_if(columns, [&](const auto& column) {
         const auto is_named = [&](const auto& other) {
           const auto title = other.kind == contracts::field_kind::datetime
-                                 ? split_heading(x.name).title
-                                 : x.name;
+                                 ? split_heading(column.name).title
+                                 : column.name;
           return plain_name(other.name) == plain_name(title)
-                 || has_label(table, other.name, title) || has_label(table, other.name, x.name);
+                 || has_label(table, other.name, title)
+                 || has_label(table, other.name, column.name);
         };
         return is_named(field) && std::ranges::count_if(table.fields, is_named) == 1;
       });
@@ -174,8 +175,8 @@ mapping_guess guess_rules(const contracts::table& table, std::vector<sampled_col
     out.open.erase(field);
     out.unused.erase(column);
   }
-  std::ranges::stable_sort(out.rules, {}, [&](const auto& x) {
-    return table.find_field(x.first.rule.field)->place;
+  std::ranges::stable_sort(out.rules, {}, [&](const auto& guess) {
+    return table.find_field(guess.first.rule.field)->place;
   });
   return out;
 }

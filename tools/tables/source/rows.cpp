@@ -299,8 +299,9 @@ conditions_of(const row_source& source) {
 result<row_reader> row_reader::open(table_reader rows, std::optional<mapping> map) {
   row_reader out(std::move(rows));
   std::visit(
-      [&](const auto& x) {
-        if constexpr (requires { x.columns(); }) out.columns_ = x.columns();
+      [&](const auto& format_reader) {
+        if constexpr (requires { format_reader.columns(); })
+          out.columns_ = format_reader.columns();
       },
       out.rows_);
   if (map && !out.has_columns())
@@ -374,8 +375,8 @@ void row_reader::check_currencies() {
 result<bool> row_reader::next_cells() {
   const auto read_row = [this](text::text_row& row) {
     return std::visit(
-        [&](auto& x) -> result<bool> {
-          if constexpr (requires { x.next(row); }) return x.next(row);
+        [&](auto& format_reader) -> result<bool> {
+          if constexpr (requires { format_reader.next(row); }) return format_reader.next(row);
           return false;
         },
         rows_);
