@@ -46,12 +46,12 @@ error damaged_file(const fs::path& file, std::string_view problem) {
                              + "; the backup is damaged, use another one"};
 }
 
-fs::path normalized(const fs::path& x) {
-  return (fs::absolute(x) / "").lexically_normal().parent_path();
+fs::path normalized(const fs::path& path) {
+  return (fs::absolute(path) / "").lexically_normal().parent_path();
 }
 
-bool is_inside(const fs::path& x, const fs::path& directory) {
-  return x.string().starts_with((directory / "").string());
+bool is_inside(const fs::path& path, const fs::path& directory) {
+  return path.string().starts_with((directory / "").string());
 }
 
 std::uint64_t manifest::size_bytes() const {
@@ -61,14 +61,14 @@ std::uint64_t manifest::size_bytes() const {
   return total;
 }
 
-result<void> write_manifest(const fs::path& directory, const manifest& x,
+result<void> write_manifest(const fs::path& directory, const manifest& contents,
                             const recipient_key& recipient) {
   json::array files;
-  for (const auto& [name, sum] : x.files)
+  for (const auto& [name, sum] : contents.files)
     files.push_back({{"name", name}, {"bytes", sum.size_bytes}, {"blake2b", sum.blake2b}});
-  json::object all{{"format", manifest_format},  {"node", x.node},
-                   {"chain", x.chain},           {"height", x.height},
-                   {"created_ms", x.created_ms}, {"files", files}};
+  json::object all{{"format", manifest_format},         {"node", contents.node},
+                   {"chain", contents.chain},           {"height", contents.height},
+                   {"created_ms", contents.created_ms}, {"files", files}};
   const auto text = json::serialize(all) + '\n';
   if (!recipient) return configs::replace_file(directory / "manifest.json", text);
   std::istringstream content(text);

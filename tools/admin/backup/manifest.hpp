@@ -34,7 +34,7 @@ struct manifest {
   std::uint64_t size_bytes() const;
 };
 
-result<void> write_manifest(const fs::path& directory, const manifest& x,
+result<void> write_manifest(const fs::path& directory, const manifest& contents,
                             const recipient_key& recipient);
 /// Also checks that all listed files are regular files inside `directory`, and the sizes of
 /// unencrypted ones. Errors: not_found, damaged, unsupported, forbidden (no key or another
@@ -62,8 +62,8 @@ error damaged_file(const fs::path& file, std::string_view problem);
 result<void> sync_file_system(const fs::path& directory);
 
 /// An absolute path without ".", ".." and a final slash.
-fs::path normalized(const fs::path& x);
+fs::path normalized(const fs::path& path);
 /// Of normalized paths.
-bool is_inside(const fs::path& x, const fs::path& directory);
+bool is_inside(const fs::path& path, const fs::path& directory);
 
 } // namespace tallymesh::tally::backup

@@ -167,8 +167,10 @@ json::array hosted_parties_json(const mesh_plan& plan) {
 }
 
 result<founding> read_founding(const json::value& welcome) {
-  const auto text_of = [](const json::value& x) {
-    return x.is_string() ? std::string(x.get_string().data(), x.get_string().size()) : "";
+  const auto text_of = [](const json::value& element) {
+    return element.is_string()
+               ? std::string(element.get_string().data(), element.get_string().size())
+               : "";
   };
   founding out{{text_at(welcome, "mesh"), text_at(welcome, "created")}};
   if (!is_name(out.plan.name) || out.plan.created.size() > 64

@@ -40,15 +40,15 @@ struct starting {
   bool ready = false;
 };
 
-error start_failure(const starting& x, std::string_view problem) {
-  return make_error(errc::unavailable, "the node " + x.at.node + " " + std::string(problem)
-                                           + "; see " + log_file(x.at.directory).string());
+error start_failure(const starting& launch, std::string_view problem) {
+  return make_error(errc::unavailable, "the node " + launch.at.node + " " + std::string(problem)
+                                           + "; see " + log_file(launch.at.directory).string());
 }
 
-void show_log(const starting& x) {
-  std::istringstream lines(last_lines(log_file(x.at.directory), 10));
+void show_log(const starting& launch) {
+  std::istringstream lines(last_lines(log_file(launch.at.directory), 10));
   for (std::string line; std::getline(lines, line);)
-    std::cerr << "  " << x.at.node << "| " << printable(line) << '\n';
+    std::cerr << "  " << launch.at.node << "| " << printable(line) << '\n';
 }
 
 bool answers_ready(const gateway& at) {

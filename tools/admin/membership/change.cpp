@@ -31,8 +31,9 @@ result<void> node_change::refresh() {
 
 bool node_change::can_decide() const {
   return std::ranges::count_if(gateways_,
-                               [&](const gateway& x) {
-                                 return !x.directory.empty() && is_voter(now_.node(x.node));
+                               [&](const gateway& candidate) {
+                                 return !candidate.directory.empty()
+                                        && is_voter(now_.node(candidate.node));
                                })
          >= now_.answer.quorum;
 }
@@ -157,12 +158,12 @@ static std::string refusal_in(std::string_view action, const client::receipt& re
 
 result<bool> node_change::vote(std::string_view action, const json::object& arguments,
                                const std::string& for_others) {
-  const auto decides_alone = [&](const gateway& x) {
-    return action == "move_node" && x.node == options_.name;
+  const auto decides_alone = [&](const gateway& candidate) {
+    return action == "move_node" && candidate.node == options_.name;
   };
   auto voters = gateways_;
-  std::erase_if(voters, [&](const gateway& x) {
-    return !decides_alone(x) && !is_voter(now_.node(x.node));
+  std::erase_if(voters, [&](const gateway& candidate) {
+    return !decides_alone(candidate) && !is_voter(now_.node(candidate.node));
   });
   if (voters.empty()) return end("refused", "only the administrator of a voter can vote");
   // A node that may decide alone comes first, because no other vote is needed then. But a node

@@ -311,7 +311,9 @@ public:
 private:
   std::string role() const { return subject().role; }
   std::int64_t others_alive() const { return now().alive() - subject().votes; }
-  bool has_key_of(const invitation& x) const { return subject().link_key == x.link_key.hex(); }
+  bool has_key_of(const invitation& invited) const {
+    return subject().link_key == invited.link_key.hex();
+  }
   bool is_here() const {
     return options_.where.url.empty() && exists(directory_ / "node.toml");
   }

@@ -264,8 +264,8 @@ void print_parties(const api::party_list& all, output_format format) {
       all.parties, [](const auto& x) { return x.display_name.has_value(); });
   std::vector<std::vector<cell>> lines;
   for (const auto& party : all.parties) {
-    const auto text = [](const std::optional<std::string>& x) {
-      return x ? cell(printable(*x)) : cell::missing();
+    const auto text = [](const std::optional<std::string>& attribute) {
+      return attribute ? cell(printable(*attribute)) : cell::missing();
     };
     const std::string state = party.state;
     lines.push_back({printable(party.party), printable(party.tier), text(party.host),

@@ -267,11 +267,12 @@ void mesh_client::end(node_index node, std::uint32_t number) {
   (void)ask(node, introspection::topic::stop, to_map(introspection::stop_arguments{number}));
 }
 
-static result<value_map> outcome(std::optional<received_answer> x, bool up) {
-  if (!x) return make_error(errc::unavailable, "timeout: the node hangs or is overloaded");
-  if (!x->failure.empty())
-    return make_error(up ? errc::forbidden : errc::unavailable, x->failure);
-  return std::move(x->body);
+static result<value_map> outcome(std::optional<received_answer> response, bool up) {
+  if (!response)
+    return make_error(errc::unavailable, "timeout: the node hangs or is overloaded");
+  if (!response->failure.empty())
+    return make_error(up ? errc::forbidden : errc::unavailable, response->failure);
+  return std::move(response->body);
 }
 
 result<value_map> mesh_client::ask(node_index node, introspection::topic about,

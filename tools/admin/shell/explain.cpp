@@ -365,15 +365,16 @@ void print(const diagnosis& diagnosis) {
   if (diagnosis.findings.empty()) std::cout << "No problems found.\n";
 }
 
-json::value as_json(const diagnosis& x) {
+json::value as_json(const diagnosis& report) {
   json::array list;
-  for (const auto& each : x.findings)
+  for (const auto& each : report.findings)
     list.push_back({{"weight", to_string(each.severity)},
                     {"code", each.code},
                     {"node", each.node},
                     {"what", each.summary},
                     {"advice", each.advice}});
-  return {{"verdict", x.verdict}, {"healthy", x.healthy}, {"findings", std::move(list)}};
+  return {
+      {"verdict", report.verdict}, {"healthy", report.healthy}, {"findings", std::move(list)}};
 }
 
 } // namespace

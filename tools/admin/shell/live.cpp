@@ -91,16 +91,16 @@ struct following {
   bool lost = false; ///< the connection was lost
 };
 
-void take_what_came(shell_session& session, following& x,
+void take_what_came(shell_session& session, following& stream,
                     const std::function<void(node_index, const answer&)>& print) {
   constexpr int a_round = 8; // check for keys even if a node sends continuously
-  for (int i = 0; i < a_round && x.number; ++i) {
-    const auto got = session.client.next(*x.number, milliseconds(0));
+  for (int i = 0; i < a_round && stream.number; ++i) {
+    const auto got = session.client.next(*stream.number, milliseconds(0));
     if (!got) return;
-    print(x.node, *got);
+    print(stream.node, *got);
     if (!got->last) continue;
-    x.number.reset();
-    x.lost = got->is_link_lost;
+    stream.number.reset();
+    stream.lost = got->is_link_lost;
   }
 }
 
@@ -146,7 +146,7 @@ void print_lines(shell_session& session, node_index node, const value_map& body)
   }
 }
 
-std::string plain(const value& x) { return shown(to_json(x)); }
+std::string plain(const value& field_value) { return shown(to_json(field_value)); }
 
 /// Whether an element of a list is the actor, link or table with this name.
 bool is_named(const value& element, std::string_view name) {
@@ -323,9 +323,10 @@ bool live_logs(shell_session& session, const words& given) {
   later.lines = 0;
   follow(
       session, std::move(streams), milliseconds(*limit_ms),
-      [&](node_index node, const answer& x) {
-        if (!x.failure.empty()) good = fail(session.name_of(node) + ": " + x.failure);
-        print_lines(session, node, x.body);
+      [&](node_index node, const answer& response) {
+        if (!response.failure.empty())
+          good = fail(session.name_of(node) + ": " + response.failure);
+        print_lines(session, node, response.body);
       },
       [&](node_index node) { return session.client.begin(node, topic::logs, to_map(later)); });
   return good;

@@ -32,11 +32,11 @@ struct shell_session {
   void remember_actor(const std::string& name) {
     if (actors.size() < 64 && is_name(name, true)) actors.insert(name);
   }
-  const std::string& name_of(node_index x) const { return mesh.nodes[x].name; }
-  std::string name_of(std::int64_t x) const {
-    return x >= 0 && static_cast<std::size_t>(x) < mesh.nodes.size()
-               ? mesh.nodes[static_cast<std::size_t>(x)].name
-               : "#" + std::to_string(x);
+  const std::string& name_of(node_index index) const { return mesh.nodes[index].name; }
+  std::string name_of(std::int64_t index) const {
+    return index >= 0 && static_cast<std::size_t>(index) < mesh.nodes.size()
+               ? mesh.nodes[static_cast<std::size_t>(index)].name
+               : "#" + std::to_string(index);
   }
 };
 

@@ -29,13 +29,15 @@ std::string oldest_text(const actor_report& actor) {
   return (actor.oldest_at_least ? "> " : "") + us_text(actor.oldest_us);
 }
 
-std::string count_text(std::int64_t x) {
-  return x < 0 ? "-" + grouped(static_cast<std::uint64_t>(-x))
-               : grouped(static_cast<std::uint64_t>(x));
+std::string count_text(std::int64_t count) {
+  return count < 0 ? "-" + grouped(static_cast<std::uint64_t>(-count))
+                   : grouped(static_cast<std::uint64_t>(count));
 }
 
 /// Not known yet after a restart.
-std::string attested_text(std::int64_t x) { return x == 0 ? "-" : count_text(x); }
+std::string attested_text(std::int64_t height) {
+  return height == 0 ? "-" : count_text(height);
+}
 
 struct actor_line {
   const actor_report* actor;
@@ -60,15 +62,15 @@ std::string last_exit_of(const actor_report& actor) {
 
 void print_value(const value& content, int depth);
 
-void print_map(const value_map& x, int depth) {
-  for (const auto& [key, each] : x) {
+void print_map(const value_map& entries, int depth) {
+  for (const auto& [key, each] : entries) {
     std::cout << std::string(static_cast<std::size_t>(2 * depth), ' ') << printable(key) << ':';
     print_value(each, depth + 1);
   }
 }
 
-bool is_flat(const value_list& x) {
-  return std::none_of(x.begin(), x.end(), [](const value& each) {
+bool is_flat(const value_list& items) {
+  return std::none_of(items.begin(), items.end(), [](const value& each) {
     return each.as<value_list>() != nullptr || each.as<value_map>() != nullptr;
   });
 }

@@ -20,9 +20,9 @@ std::string key_text(const bytes& key) {
   return readable && !text.empty() ? "\"" + text + "\"" : "0x" + to_hex(key);
 }
 
-const table_page::row* row_of(const table_page& x, const bytes& key) {
-  const auto at = x.rows.find(key);
-  return at == x.rows.end() ? nullptr : &at->second;
+const table_page::row* row_of(const table_page& page, const bytes& key) {
+  const auto at = page.rows.find(key);
+  return at == page.rows.end() ? nullptr : &at->second;
 }
 
 /// Only one node has the row. That is a difference unless the other one may have deleted or not
