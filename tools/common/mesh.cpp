@@ -137,8 +137,8 @@ result<std::vector<std::string>> nodes_here(const std::filesystem::path& directo
   std::sort(names.begin() + std::ssize(mesh->nodes), names.end());
   std::erase_if(names,
                 [&](const auto& x) { return !exists(directory / x / "node.toml", ignored); });
-  const auto has_left = [&](const auto& x) {
-    return exists(retired_file(directory / x), ignored);
+  const auto has_left = [&](const auto& node_name) {
+    return exists(retired_file(directory / node_name), ignored);
   };
   if (all == with_retired::no && !std::ranges::all_of(names, has_left))
     std::erase_if(names, has_left);

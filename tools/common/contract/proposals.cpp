@@ -103,9 +103,9 @@ result<json::value> with_votes(client::connection& client, const json::value& pr
   return json::value(std::move(all));
 }
 
-std::string proposal_line(const json::value& x) {
-  auto text = text_at(x, "kind") + " " + text_at(x, "contract");
-  if (const auto version = number_at(x, "version"); version > 0)
+std::string proposal_line(const json::value& proposal) {
+  auto text = text_at(proposal, "kind") + " " + text_at(proposal, "contract");
+  if (const auto version = number_at(proposal, "version"); version > 0)
     text += " version " + std::to_string(version);
   return text;
 }

@@ -4,17 +4,17 @@
 
 namespace tallymesh::tally::membership {
 
-static json::object fields_of(const invitation& x) {
-  json::object fields{{"chain", x.chain},     {"purpose", x.purpose},
-                      {"node", x.node},       {"tier", x.tier},
-                      {"address", x.address}, {"link_key", x.link_key.hex()}};
-  if (x.purpose != "founder") return fields;
-  fields["vote_key"] = x.vote_key.hex();
+static json::object fields_of(const invitation& invited) {
+  json::object fields{{"chain", invited.chain},     {"purpose", invited.purpose},
+                      {"node", invited.node},       {"tier", invited.tier},
+                      {"address", invited.address}, {"link_key", invited.link_key.hex()}};
+  if (invited.purpose != "founder") return fields;
+  fields["vote_key"] = invited.vote_key.hex();
   return fields;
 }
 
-static std::string signed_text(const invitation& x) {
-  return "tallymesh invitation 1\n" + json::serialize(fields_of(x));
+static std::string signed_text(const invitation& invited) {
+  return "tallymesh invitation 1\n" + json::serialize(fields_of(invited));
 }
 
 result<void> invitation::check() const {
@@ -85,8 +85,9 @@ bool operator_may_act(const fs::path& mesh, const public_key& key) {
   const auto names = nodes_here(mesh);
   if (!names) return false;
   const auto config = configs::load_node(mesh / names->front() / "node.toml");
-  return config && std::ranges::any_of(config->operators, [&](const auto& x) {
-           return x.key == key && x.role == introspection::role::control;
+  return config && std::ranges::any_of(config->operators, [&](const auto& listed_operator) {
+           return listed_operator.key == key
+                  && listed_operator.role == introspection::role::control;
          });
 }
 
@@ -156,9 +157,10 @@ result<invitation> prepare(const fs::path& mesh, invitation request) {
   return request;
 }
 
-json::value welcome_for(const invitation& x, std::int64_t number, const std::string& epochs) {
-  return {{"node", x.node},
-          {"fingerprint", x.fingerprint()},
+json::value welcome_for(const invitation& invited, std::int64_t number,
+                        const std::string& epochs) {
+  return {{"node", invited.node},
+          {"fingerprint", invited.fingerprint()},
           {"number", number},
           {"epochs", epochs}};
 }

@@ -53,7 +53,8 @@ constexpr const char* next_key = "link.key.next";
 constexpr const char* next_config = "node.toml.next";
 
 /// `epochs`: as from write_handovers.
-json::value welcome_for(const invitation& x, std::int64_t number, const std::string& epochs);
+json::value welcome_for(const invitation& invited, std::int64_t number,
+                        const std::string& epochs);
 /// Completes what `prepare` has begun. `confirmed_voter_set`: the fingerprint that the epochs
 /// must lead to. Errors: malformed, conflict, bad_signature, bad_config, storage.
 result<void> join(const fs::path& mesh, const json::value& welcome,

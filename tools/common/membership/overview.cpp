@@ -172,8 +172,8 @@ static result<std::string> verify_epochs(const gateway_options& where,
   for (const auto& each : *all)
     if (each.next.epoch == epoch) proven = each.next;
   const bool same = std::ssize(proven.voters) == now.voters()
-                    && std::ranges::all_of(proven.voters, [&](const auto& x) {
-                         return is_voter(now.node(x.name));
+                    && std::ranges::all_of(proven.voters, [&](const auto& voter) {
+                         return is_voter(now.node(voter.name));
                        });
   if (proven.epoch == epoch && (same || now.answer.sealed)) return proven.id().fingerprint();
   return make_error(errc::conflict, wrong + "; ask another node");
