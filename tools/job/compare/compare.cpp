@@ -46,8 +46,8 @@ json::value row_json(const json::value& request, const row_difference& row) {
 }
 
 json::value total_json(const field_total& total) {
-  const auto side = [](const column_sum& x) {
-    return json::value{{"sum", x.sum.to_text()}, {"left_out", x.left_out}};
+  const auto side = [](const column_sum& column) {
+    return json::value{{"sum", column.sum.to_text()}, {"left_out", column.left_out}};
   };
   const auto difference = total.difference();
   return {{"field", total.field},
