@@ -16,9 +16,10 @@ struct axis {
   std::vector<double> ticks;
   double from, to; ///< pixels
 
-  double at(double x) const {
+  double at(double quantity) const {
     return from
-           + (to - from) * std::log(x / ticks.front()) / std::log(ticks.back() / ticks.front());
+           + (to - from) * std::log(quantity / ticks.front())
+                 / std::log(ticks.back() / ticks.front());
   }
 };
 
@@ -95,10 +96,10 @@ void draw_chart(std::ostream& out, const chart& chart, double top) {
 
 } // namespace
 
-std::string rounded(double x) {
-  if (x >= 100) return grouped(std::llround(x));
+std::string rounded(double number) {
+  if (number >= 100) return grouped(std::llround(number));
   char text[32];
-  std::snprintf(text, sizeof text, "%.3g", x);
+  std::snprintf(text, sizeof text, "%.3g", number);
   return text;
 }
 

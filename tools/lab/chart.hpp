@@ -23,6 +23,6 @@ struct chart {
 /// Draws the charts one below the other. Throws if the file cannot be written.
 void write_svg(const std::string& file, const std::vector<chart>& charts);
 /// Formats as "0.0123", "12.3" or "12,345".
-std::string rounded(double x);
+std::string rounded(double number);
 
 } // namespace tallymesh::tally

@@ -65,9 +65,9 @@ exit_code for_each(const faults_options& parameters, const each_script& visit) {
   return worst;
 }
 
-std::string verdict_line(const faults::simulated_outcome& x) {
+std::string verdict_line(const faults::simulated_outcome& outcome) {
   std::string text;
-  for (const auto& each : x.findings)
+  for (const auto& each : outcome.findings)
     text += (text.empty() ? "" : "; ") + faults::to_string(each);
   return text;
 }

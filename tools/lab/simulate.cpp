@@ -26,9 +26,9 @@ std::optional<simulation::options> options_of(const simulate_options& parameters
   return options;
 }
 
-void print_violation(const simulation::outcome& x) {
-  for (const auto& each : x.violations)
-    std::cerr << "seed " << x.seed << ", at " << static_cast<double>(each.at_ms) / 1000
+void print_violation(const simulation::outcome& outcome) {
+  for (const auto& each : outcome.violations)
+    std::cerr << "seed " << outcome.seed << ", at " << static_cast<double>(each.at_ms) / 1000
               << " s, " << (each.node < 0 ? "mesh" : "n" + std::to_string(each.node)) << ": ["
               << each.rule << "] " << each.text << '\n';
 }

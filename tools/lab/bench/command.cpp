@@ -173,9 +173,9 @@ void print(const comparison& measured) {
   std::cout << std::endl;
 }
 
-json::object as_json(const figures& x) {
+json::object as_json(const figures& measurements) {
   json::object out;
-  for (const auto& [name, value] : x)
+  for (const auto& [name, value] : measurements)
     if (const auto whole = static_cast<std::int64_t>(value); whole == value)
       out[name] = whole;
     else
@@ -183,24 +183,24 @@ json::object as_json(const figures& x) {
   return out;
 }
 
-void add_json(json::array& out, const comparison& x) {
-  for (const auto& each : x.systems) {
+void add_json(json::array& out, const comparison& results) {
+  for (const auto& each : results.systems) {
     json::array runs;
     for (const auto& run : each.runs)
       runs.push_back(as_json(run));
-    out.push_back({{"workload", x.workload},
-                   {"rate", x.rate},
+    out.push_back({{"workload", results.workload},
+                   {"rate", results.rate},
                    {"system", each.system},
                    {"median", as_json(each.median)},
                    {"runs", runs}});
   }
 }
 
-void add_points(chart& to, const comparison& x) {
-  if (!x.systems[0].median.contains("p50_ms")) return;
-  to.lines.resize(2 * x.systems.size());
+void add_points(chart& to, const comparison& results) {
+  if (!results.systems[0].median.contains("p50_ms")) return;
+  to.lines.resize(2 * results.systems.size());
   for (std::size_t i = 0; i < to.lines.size(); ++i) {
-    const auto& measured = x.systems[i / 2];
+    const auto& measured = results.systems[i / 2];
     const std::string percentile = i % 2 == 0 ? "p50" : "p99";
     auto points = std::move(to.lines[i].points);
     points.emplace_back(measured.median.at("operations_per_s"),

@@ -20,8 +20,8 @@ void append_field(std::string& out, int number, std::string_view content) {
 }
 
 nghttp2_nv header(std::string_view name, std::string_view value) {
-  const auto raw = [](std::string_view x) {
-    return reinterpret_cast<std::uint8_t*>(const_cast<char*>(x.data()));
+  const auto raw = [](std::string_view text) {
+    return reinterpret_cast<std::uint8_t*>(const_cast<char*>(text.data()));
   };
   return {raw(name), raw(value), name.size(), value.size(), NGHTTP2_NV_FLAG_NONE};
 }

@@ -20,9 +20,9 @@ namespace fs = std::filesystem;
 
 [[noreturn]] void fail(const std::string& why);
 template <class T>
-T value_of(result<T> x) {
-  if (!x) fail(x.error().context);
-  return *std::move(x);
+T value_of(result<T> outcome) {
+  if (!outcome) fail(outcome.error().context);
+  return *std::move(outcome);
 }
 double now_s();
 /// After SIGINT or SIGTERM, `check_interrupt` throws.

@@ -11,23 +11,23 @@ namespace tallymesh::tally::bench {
 
 namespace {
 
-void write_digits(std::span<char> field, std::uint64_t x) {
-  for (auto i = field.size() - 1; i-- > 0; x /= 10)
-    field[i] = static_cast<char>('0' + x % 10);
+void write_digits(std::span<char> field, std::uint64_t number) {
+  for (auto i = field.size() - 1; i-- > 0; number /= 10)
+    field[i] = static_cast<char>('0' + number % 10);
 }
 
-void append_hex(std::string& out, std::uint64_t x) {
+void append_hex(std::string& out, std::uint64_t number) {
   for (int shift = 60; shift >= 0; shift -= 4)
-    out += "0123456789abcdef"[x >> shift & 15];
+    out += "0123456789abcdef"[number >> shift & 15];
 }
 
 } // namespace
 
-std::uint64_t scramble(std::uint64_t x) {
-  x += 0x9e3779b97f4a7c15;
-  x = (x ^ x >> 30) * 0xbf58476d1ce4e5b9;
-  x = (x ^ x >> 27) * 0x94d049bb133111eb;
-  return x ^ x >> 31;
+std::uint64_t scramble(std::uint64_t number) {
+  number += 0x9e3779b97f4a7c15;
+  number = (number ^ number >> 30) * 0xbf58476d1ce4e5b9;
+  number = (number ^ number >> 27) * 0x94d049bb133111eb;
+  return number ^ number >> 31;
 }
 
 record::record(std::uint64_t number, std::uint64_t among) {

@@ -31,7 +31,7 @@ struct record {
 };
 
 /// A pseudo-random permutation (SplitMix64).
-std::uint64_t scramble(std::uint64_t x);
+std::uint64_t scramble(std::uint64_t number);
 /// Appends 32 hexadecimal digits. Like `new_operation_id`, but without a system call.
 /// `is_random`: it does not begin with the time.
 void append_operation_id(std::string& out, std::uint64_t number, bool is_random = false);

@@ -186,8 +186,8 @@ public:
   }
 
   void wait_for_replicas() override {
-    const auto height_of = [](node& x) {
-      const auto status = x.http.status();
+    const auto height_of = [](node& target) {
+      const auto status = target.http.status();
       return status ? static_cast<std::int64_t>(status->executed_height) : -1;
     };
     std::int64_t highest = 0;

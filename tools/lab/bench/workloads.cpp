@@ -64,8 +64,8 @@ const std::vector<workload> workloads = {
 
 namespace {
 
-std::uint64_t or_else(std::uint64_t x, std::uint64_t otherwise) {
-  return x > 0 ? x : otherwise;
+std::uint64_t or_else(std::uint64_t setting, std::uint64_t otherwise) {
+  return setting > 0 ? setting : otherwise;
 }
 
 traffic default_traffic(const std::string& system, bool is_bulk) {

@@ -218,8 +218,8 @@ private:
     const auto done_us =
         actor.thread.use(now_us_, costs_.event_us + std::exchange(signatures_us_, 0));
     if (effects.empty()) return;
-    const bool syncs = std::ranges::any_of(effects, [](const auto& x) {
-      return std::holds_alternative<typename Actor::persist>(x);
+    const bool syncs = std::ranges::any_of(effects, [](const auto& effect) {
+      return std::holds_alternative<typename Actor::persist>(effect);
     });
     actor.released_us = std::max(actor.released_us, done_us + (syncs ? costs_.sync_us : 0));
     at(actor.released_us, [this, &self, &actor, all = std::move(effects)] {

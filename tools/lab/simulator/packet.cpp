@@ -9,143 +9,165 @@ namespace {
 
 struct folder {
   std::uint64_t sum = 0;
-  void operator()(std::uint64_t x) { sum = mix(sum ^ x); }
-  void operator()(const digest& x) { (*this)(digest_hash{}(x)); }
-  void operator()(const lane_tip& x) {
-    (*this)(std::uint64_t{x.lane} << 48 ^ x.seq);
-    (*this)(x.batch);
+  void operator()(std::uint64_t word) { sum = mix(sum ^ word); }
+  void operator()(const digest& id) { (*this)(digest_hash{}(id)); }
+  void operator()(const lane_tip& tip) {
+    (*this)(std::uint64_t{tip.lane} << 48 ^ tip.seq);
+    (*this)(tip.batch);
   }
-  void operator()(const vote& x) {
-    (*this)(std::uint64_t{x.signer} << 8 | static_cast<std::uint64_t>(x.kind));
-    (*this)(x.position);
-    (*this)(x.subject);
-    (*this)(x.signed_by);
+  void operator()(const vote& signed_vote) {
+    (*this)(std::uint64_t{signed_vote.signer} << 8
+            | static_cast<std::uint64_t>(signed_vote.kind));
+    (*this)(signed_vote.position);
+    (*this)(signed_vote.subject);
+    (*this)(signed_vote.signed_by);
   }
-  void operator()(const signature& x) {
+  void operator()(const signature& signature) {
     std::uint64_t word;
-    std::memcpy(&word, x.raw.data(), sizeof word);
+    std::memcpy(&word, signature.raw.data(), sizeof word);
     (*this)(word);
   }
-  void operator()(const certificate& x) {
-    (*this)(static_cast<std::uint64_t>(x.kind));
-    (*this)(x.view);
-    (*this)(x.block);
-    for (const auto& [signer, signed_by] : x.votes)
+  void operator()(const certificate& certificate) {
+    (*this)(static_cast<std::uint64_t>(certificate.kind));
+    (*this)(certificate.view);
+    (*this)(certificate.block);
+    for (const auto& [signer, signed_by] : certificate.votes)
       (*this)(signer), (*this)(signed_by);
   }
-  void operator()(const batch_ptr& x) { (*this)(x->id), (*this)(x->signed_by); }
-  void operator()(const block_ptr& x) {
-    (*this)(x->id), (*this)(x->leader), (*this)(x->signed_by);
+  void operator()(const batch_ptr& batch) { (*this)(batch->id), (*this)(batch->signed_by); }
+  void operator()(const block_ptr& block) {
+    (*this)(block->id), (*this)(block->leader), (*this)(block->signed_by);
   }
   template <class T>
-  void operator()(const std::vector<T>& x) {
-    (*this)(x.size());
-    for (const auto& each : x)
+  void operator()(const std::vector<T>& items) {
+    (*this)(items.size());
+    for (const auto& each : items)
       (*this)(each);
   }
-  void operator()(const batch_message& x) { (*this)(x.batch); }
-  void operator()(const have_message& x) { (*this)(x.tips); }
-  void operator()(const fetch_batches& x) { (*this)(x.tip), (*this)(x.after_seq); }
-  void operator()(const fetched_batches& x) { (*this)(x.batches); }
-  void operator()(const proposal& x) { (*this)(x.block), (*this)(x.justification); }
-  void operator()(const status& x) {
-    (*this)(x.frontier), (*this)(x.finalized_view), (*this)(x.finalized_height);
-    (*this)(static_cast<std::uint64_t>(x.pending));
-    if (x.source) (*this)(*x.source);
+  void operator()(const batch_message& message) { (*this)(message.batch); }
+  void operator()(const have_message& message) { (*this)(message.tips); }
+  void operator()(const fetch_batches& message) {
+    (*this)(message.tip), (*this)(message.after_seq);
   }
-  void operator()(const fetch_block& x) { (*this)(x.block); }
-  void operator()(const fetched_block& x) { (*this)(x.block); }
-  void operator()(const fetch_range& x) { (*this)(x.from); }
-  void operator()(const fetched_range& x) { (*this)(x.blocks), (*this)(x.finalization); }
-  void operator()(const attestation& x) { (*this)(x.item); }
-  void operator()(const head_message& x) {
-    (*this)(certificate{item_kind::attestation, x.head.height, x.head.root, x.head.signatures});
+  void operator()(const fetched_batches& message) { (*this)(message.batches); }
+  void operator()(const proposal& message) {
+    (*this)(message.block), (*this)(message.justification);
   }
-  void operator()(const fetch_execution& x) { (*this)(x.height), (*this)(x.offset); }
-  void operator()(const fetched_execution& x) {
-    (*this)(x.height), (*this)(x.execution), (*this)(x.total_bytes), (*this)(x.offset);
-    (*this)(static_cast<std::uint64_t>(x.erased));
-    (*this)(hash(digest_kind::execution, x.part));
+  void operator()(const status& message) {
+    (*this)(message.frontier), (*this)(message.finalized_view),
+        (*this)(message.finalized_height);
+    (*this)(static_cast<std::uint64_t>(message.pending));
+    if (message.source) (*this)(*message.source);
   }
-  void operator()(const fork_evidence& x) { (*this)(x.fork.first), (*this)(x.fork.second); }
-  void operator()(const operation& x) { (*this)(hash(digest_kind::request, encode(x))); }
-  void operator()(const carry_request& x) { (*this)(x.operations); }
-  void operator()(const read_request& x) { (*this)(x.round); }
-  void operator()(const read_reply& x) { (*this)(x.round), (*this)(x.view); }
+  void operator()(const fetch_block& message) { (*this)(message.block); }
+  void operator()(const fetched_block& message) { (*this)(message.block); }
+  void operator()(const fetch_range& message) { (*this)(message.from); }
+  void operator()(const fetched_range& message) {
+    (*this)(message.blocks), (*this)(message.finalization);
+  }
+  void operator()(const attestation& message) { (*this)(message.item); }
+  void operator()(const head_message& message) {
+    (*this)(certificate{item_kind::attestation, message.head.height, message.head.root,
+                        message.head.signatures});
+  }
+  void operator()(const fetch_execution& message) {
+    (*this)(message.height), (*this)(message.offset);
+  }
+  void operator()(const fetched_execution& message) {
+    (*this)(message.height), (*this)(message.execution), (*this)(message.total_bytes),
+        (*this)(message.offset);
+    (*this)(static_cast<std::uint64_t>(message.erased));
+    (*this)(hash(digest_kind::execution, message.part));
+  }
+  void operator()(const fork_evidence& message) {
+    (*this)(message.fork.first), (*this)(message.fork.second);
+  }
+  void operator()(const operation& operation) {
+    (*this)(hash(digest_kind::request, encode(operation)));
+  }
+  void operator()(const carry_request& message) { (*this)(message.operations); }
+  void operator()(const read_request& message) { (*this)(message.round); }
+  void operator()(const read_reply& message) { (*this)(message.round), (*this)(message.view); }
   template <history_message Message>
-  void operator()(const Message& x) {
-    (*this)(hash(digest_kind::checkpoint, make_frame(x)));
+  void operator()(const Message& message) {
+    (*this)(hash(digest_kind::checkpoint, make_frame(message)));
   }
 };
 
-std::string number(std::uint64_t x) { return std::to_string(x); }
-std::string brief(const digest& x) { return x.hex().substr(0, 6); }
+std::string number(std::uint64_t integer) { return std::to_string(integer); }
+std::string brief(const digest& id) { return id.hex().substr(0, 6); }
 
 struct describer {
-  std::string operator()(const batch_message& x) const { return describe(x.batch->tip()); }
-  std::string operator()(const have_message& x) const { return describe(x.tips); }
-  std::string operator()(const fetch_batches& x) const {
-    return describe(x.tip) + " after " + number(x.after_seq);
+  std::string operator()(const batch_message& message) const {
+    return describe(message.batch->tip());
   }
-  std::string operator()(const fetched_batches& x) const {
+  std::string operator()(const have_message& message) const { return describe(message.tips); }
+  std::string operator()(const fetch_batches& message) const {
+    return describe(message.tip) + " after " + number(message.after_seq);
+  }
+  std::string operator()(const fetched_batches& message) const {
     std::string text;
-    for (const auto& each : x.batches)
+    for (const auto& each : message.batches)
       text += describe(each->tip()) + " ";
     return text;
   }
-  std::string operator()(const proposal& x) const {
-    auto text = describe(x.block->content) + " " + brief(x.block->id) + " by n"
-                + number(x.block->leader);
-    for (const auto& each : x.justification)
+  std::string operator()(const proposal& message) const {
+    auto text = describe(message.block->content) + " " + brief(message.block->id) + " by n"
+                + number(message.block->leader);
+    for (const auto& each : message.justification)
       text += " + " + describe(each);
     return text;
   }
-  std::string operator()(const vote& x) const { return describe(x); }
-  std::string operator()(const certificate& x) const { return describe(x); }
-  std::string operator()(const status& x) const {
-    return "frontier v" + number(x.frontier) + " final v" + number(x.finalized_view) + " h"
-           + number(x.finalized_height) + (x.pending ? " pending" : "")
-           + (x.declines ? " declines" : "")
-           + (x.source ? " follows n" + number(*x.source) : "");
+  std::string operator()(const vote& signed_vote) const { return describe(signed_vote); }
+  std::string operator()(const certificate& certificate) const { return describe(certificate); }
+  std::string operator()(const status& message) const {
+    return "frontier v" + number(message.frontier) + " final v" + number(message.finalized_view)
+           + " h" + number(message.finalized_height) + (message.pending ? " pending" : "")
+           + (message.declines ? " declines" : "")
+           + (message.source ? " follows n" + number(*message.source) : "");
   }
-  std::string operator()(const fetch_block& x) const { return brief(x.block); }
-  std::string operator()(const fetched_block& x) const {
-    return describe(x.block->content) + " " + brief(x.block->id);
+  std::string operator()(const fetch_block& message) const { return brief(message.block); }
+  std::string operator()(const fetched_block& message) const {
+    return describe(message.block->content) + " " + brief(message.block->id);
   }
-  std::string operator()(const fetch_range& x) const { return "from h" + number(x.from); }
-  std::string operator()(const fetched_range& x) const {
+  std::string operator()(const fetch_range& message) const {
+    return "from h" + number(message.from);
+  }
+  std::string operator()(const fetched_range& message) const {
     std::string text;
-    for (const auto& each : x.blocks)
+    for (const auto& each : message.blocks)
       text += "h" + number(each->content.height) + " ";
-    return text + describe(x.finalization);
+    return text + describe(message.finalization);
   }
-  std::string operator()(const attestation& x) const {
-    return "h" + number(x.item.position) + " " + brief(x.item.subject) + " by n"
-           + number(x.item.signer);
+  std::string operator()(const attestation& message) const {
+    return "h" + number(message.item.position) + " " + brief(message.item.subject) + " by n"
+           + number(message.item.signer);
   }
-  std::string operator()(const head_message& x) const {
-    return "h" + number(x.head.height) + " " + brief(x.head.root);
+  std::string operator()(const head_message& message) const {
+    return "h" + number(message.head.height) + " " + brief(message.head.root);
   }
-  std::string operator()(const fetch_execution& x) const {
-    return "h" + number(x.height) + " from byte " + number(x.offset);
+  std::string operator()(const fetch_execution& message) const {
+    return "h" + number(message.height) + " from byte " + number(message.offset);
   }
-  std::string operator()(const fetched_execution& x) const {
-    return "h" + number(x.height) + " " + number(x.part.size()) + " bytes from "
-           + number(x.offset) + " of " + number(x.total_bytes);
+  std::string operator()(const fetched_execution& message) const {
+    return "h" + number(message.height) + " " + number(message.part.size()) + " bytes from "
+           + number(message.offset) + " of " + number(message.total_bytes);
   }
   template <history_message Message>
   std::string operator()(const Message&) const {
     return {};
   }
-  std::string operator()(const read_request& x) const { return "round " + number(x.round); }
-  std::string operator()(const read_reply& x) const {
-    return "round " + number(x.round) + " v" + number(x.view);
+  std::string operator()(const read_request& message) const {
+    return "round " + number(message.round);
   }
-  std::string operator()(const carry_request& x) const {
-    return number(x.operations.size()) + " operations";
+  std::string operator()(const read_reply& message) const {
+    return "round " + number(message.round) + " v" + number(message.view);
   }
-  std::string operator()(const fork_evidence& x) const {
-    return describe(x.fork.first) + " against " + describe(x.fork.second);
+  std::string operator()(const carry_request& message) const {
+    return number(message.operations.size()) + " operations";
+  }
+  std::string operator()(const fork_evidence& message) const {
+    return describe(message.fork.first) + " against " + describe(message.fork.second);
   }
 };
 

@@ -11,11 +11,11 @@
 namespace tallymesh::simulation {
 
 /// Mixes the bits of a word. Bijective.
-constexpr std::uint64_t mix(std::uint64_t x) {
-  x += 0x9E3779B97F4A7C15u;
-  x = (x ^ x >> 30) * 0xBF58476D1CE4E5B9u;
-  x = (x ^ x >> 27) * 0x94D049BB133111EBu;
-  return x ^ x >> 31;
+constexpr std::uint64_t mix(std::uint64_t word) {
+  word += 0x9E3779B97F4A7C15u;
+  word = (word ^ word >> 30) * 0xBF58476D1CE4E5B9u;
+  word = (word ^ word >> 27) * 0x94D049BB133111EBu;
+  return word ^ word >> 31;
 }
 
 class random_source {
@@ -56,8 +56,8 @@ public:
   }
 
 private:
-  static std::uint64_t rotate(std::uint64_t x, int bits) {
-    return x << bits | x >> (64 - bits);
+  static std::uint64_t rotate(std::uint64_t word, int bits) {
+    return word << bits | word >> (64 - bits);
   }
   std::array<std::uint64_t, 4> state_{};
 };

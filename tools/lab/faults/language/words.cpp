@@ -10,8 +10,12 @@ namespace tallymesh::faults {
 
 namespace {
 
-bool is_space(char x) { return x == ' ' || x == '\t' || x == '\r'; }
-bool is_mark(char x) { return x == '{' || x == '}' || x == '|' || x == ','; }
+bool is_space(char character) {
+  return character == ' ' || character == '\t' || character == '\r';
+}
+bool is_mark(char character) {
+  return character == '{' || character == '}' || character == '|' || character == ',';
+}
 
 /// Reads a decimal number in millionths and removes it from the start of `text`.
 std::optional<std::int64_t> take_decimal(std::string_view& text) {

@@ -868,8 +868,8 @@ void real_run::settle() {
 
 /// Whether nodes may offer new vote keys (S21), which can happen after the clients are done.
 bool may_change_keys(const script& script) {
-  return std::ranges::any_of(script.statements, [](const auto& x) {
-    return makes_faulty(x.does.kind) || changes_members(x.does.kind);
+  return std::ranges::any_of(script.statements, [](const auto& statement) {
+    return makes_faulty(statement.does.kind) || changes_members(statement.does.kind);
   });
 }
 
