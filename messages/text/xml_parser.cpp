@@ -38,11 +38,16 @@ std::string_view xml_parser::problem() const {
   return ::XML_ErrorString(::XML_GetErrorCode(expat_.get()));
 }
 
+// The Expat of Debian 13 prefers functions that have 64 bits on every processor, but that of
+// Debian 12 lacks them. These have 64 bits on ours.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
 std::uint64_t xml_parser::line() const { return ::XML_GetCurrentLineNumber(expat_.get()); }
 
 std::size_t xml_parser::parsed_bytes() const {
   return static_cast<std::size_t>(
       std::max(::XML_GetCurrentByteIndex(expat_.get()), XML_Index{0}));
 }
+#pragma GCC diagnostic pop
 
 } // namespace tallymesh::text
