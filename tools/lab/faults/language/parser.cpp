@@ -257,6 +257,19 @@ void parser::read_checks(words& words, statement& into) {
         "a check", {check::no_divergence, check::no_lost_ack, check::no_double_vote,
                     check::exactly_once, check::balances_zero, check::bounded_memory,
                     check::converged, check::all_acked_final, check::quiet}));
+    if (words.failed()) return;
+    const auto added = into.checks.back();
+    const bool timed =
+        added == check::converged || added == check::all_acked_final || added == check::quiet;
+    if (into.type == kind::always && timed)
+      return words.fail_here(std::string(to_string(into.checks.back()))
+                             + " cannot hold always: write 'within 60s after heal "
+                             + std::string(to_string(into.checks.back())) + "'");
+    if (into.type != kind::after_idle && into.checks.back() == check::quiet)
+      return words.fail_here("quiet needs idleness: write 'after idle 5s quiet'");
+    if (into.type == kind::after_idle && into.checks.back() != check::quiet)
+      return words.fail_here("after idle only quiet is checked: write 'always "
+                             + std::string(to_string(into.checks.back())) + "'");
   } while (words.take(",") || !words.at_end());
 }
 

@@ -91,6 +91,6 @@ private:
 };
 
 /// The most similar known word: "kill" for "kil". Empty if none is similar.
-std::string nearest(std::string_view wrong, std::initializer_list<std::string_view> known);
+std::string nearest(std::string_view wrong, const std::vector<std::string_view>& known);
 
 } // namespace tallymesh::faults
