@@ -119,10 +119,16 @@ void http_client::set_purpose(std::string header) { state_->purpose = std::move(
 result<http_response> http_client::send(const http_request& request) {
   auto& my = *state_;
   if (my.target.transport) return my.target.transport(request);
+  const auto headers = my.headers_of(request);
+  // libcurl sends a header as it is, so a line break would begin another header or request.
+  for (const auto& [name, text] : headers)
+    if (text.find_first_of("\r\n") != std::string::npos)
+      return make_error(errc::bad_config, my.target.url() + ": the value for the header " + name
+                                              + " has a line break; remove it");
   if (!my.wire) {
     TALLYMESH_TRY(my.wire, open_channel(my.target));
   }
-  auto answer = my.wire->exchange(request, my.headers_of(request));
+  auto answer = my.wire->exchange(request, headers);
   if (!answer) {
     auto failure = answer.error();
     failure.context.insert(0, my.target.url() + ": ");
