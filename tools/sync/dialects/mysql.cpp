@@ -253,10 +253,10 @@ public:
     for (const auto number : declared.key) {
       const auto& part = declared.fields[number];
       is_key = is_key || &part == &field;
-      key_characters +=
-          part.kind == text || part.kind == one_of || part.kind == bytes || part.kind >= uuid
-              ? length(part)
-              : 0;
+      key_characters += part.kind == text || part.kind == one_of || part.kind == bytes
+                                || part.kind == uuid || part.kind == contracts::field_kind::json
+                            ? length(part)
+                            : 0;
     }
     const bool is_short = is_key || (declared.fields.size() <= 24 && field.max <= max_short);
     const auto size = "(" + sql_number(length(field)) + ")";

@@ -26,7 +26,9 @@ struct set_up_step {
 
   /// If our tables are in a file of the state, as they can be with the log, such a step runs
   /// there and not in the application's database.
-  bool is_for_our_tables() const { return action <= kind::our_tables; }
+  bool is_for_our_tables() const {
+    return action == kind::record || action == kind::our_tables;
+  }
 };
 
 /// A failed precondition.

@@ -475,9 +475,9 @@ void set_versions(plan& planned, const client::session& session) {
            + (binding.can_expose_columns() ? binding.table.definition : "");
     if (!binding.is_written() || binding.settings.is_mirror()) continue;
     for (const auto& column : binding.table.columns)
-      all += column.name
-             + std::to_string(column.is_nullable + 2 * column.is_unique
-                              + 4 * column.updates_itself + 8 * column.is_always_numbered);
+      all += column.name + (column.is_nullable ? " nullable" : "")
+             + (column.is_unique ? " unique" : "") + (column.updates_itself ? " updated" : "")
+             + (column.is_always_numbered ? " numbered" : "") + ",";
     all += joined(names_in(binding.table.deferred_constraints))
            + (binding.fires_triggers ? "triggers" : "");
   }
