@@ -182,15 +182,17 @@ public:
   explicit scratch_file(std::string_view text) {
     const int file = ::mkstemp(name_);
     if (file < 0) return;
-    std::ofstream(name_, std::ios::binary) << text;
+    is_written_ = (std::ofstream(name_, std::ios::binary) << text << std::flush).good();
     ::close(file);
   }
   ~scratch_file() { ::unlink(name_); }
   scratch_file(const scratch_file&) = delete;
   scratch_file& operator=(const scratch_file&) = delete;
   const char* name() const { return name_; }
+  bool is_written() const { return is_written_; }
 
 private:
+  bool is_written_ = false;
   char name_[32] = "/tmp/tally-diff-XXXXXX";
 };
 
@@ -198,7 +200,11 @@ private:
 
 std::string text_difference(std::string_view before, const std::string& before_name,
                             std::string_view after, const std::string& after_name) {
+  if (before == after) return {};
   const scratch_file old_text(before), new_text(after);
+  // The difference of two cut files would hide changes from a voter.
+  if (!old_text.is_written() || !new_text.is_written())
+    return "the files differ; make room in /tmp to see where\n";
   int ends[2];
   if (::pipe(ends) != 0) return "the files differ (cannot create a pipe for diff)\n";
   const auto child = ::fork();
@@ -215,9 +221,7 @@ std::string text_difference(std::string_view before, const std::string& before_n
   for (ssize_t size; (size = ::read(ends[0], part, sizeof part)) > 0;)
     out.append(part, static_cast<std::size_t>(size));
   ::close(ends[0]);
-  int status = 0;
-  if (child > 0) ::waitpid(child, &status, 0);
-  if (child > 0 && WIFEXITED(status) && WEXITSTATUS(status) == 0) return {};
+  if (child > 0) ::waitpid(child, nullptr, 0);
   if (out.empty()) return "the files differ; install diffutils to see where\n";
   std::string harmless;
   for (std::size_t at = 0; at < out.size();) {
