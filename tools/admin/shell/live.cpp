@@ -171,7 +171,7 @@ const value* at_path(const value_map& body, std::string_view path) {
       at = nullptr;
       for (const auto& each : *list) // by name or by index
         if (is_named(each, step)) at = &each;
-      if (at == nullptr && step.find_first_not_of("0123456789") == step.npos
+      if (at == nullptr && !step.empty() && step.find_first_not_of("0123456789") == step.npos
           && step.size() < 6) {
         const auto place = static_cast<std::size_t>(std::stoul(std::string(step)));
         if (place < list->size()) at = &(*list)[place];
