@@ -56,7 +56,7 @@ lane_tip tip_of(bytes_view key) {
   return tip;
 }
 
-/// The fields before the body.
+/// The value of a batch. `content_bytes` is the size of the fields before the body.
 struct stored_batch {
   digest parent;
   std::uint32_t operations = 0;
@@ -246,6 +246,8 @@ result<bool> batch_store::contains(const lane_tip& tip) const {
 std::optional<std::pair<bytes, bytes>> batch_store::archived_at(const batch_place& place,
                                                                 bool if_held) const {
   std::optional<std::pair<bytes, bytes>> found;
+  // Inside ledger::with_view no second transaction of the ledger may begin, so archived batches
+  // count as missing there.
   if (chain_ == nullptr || is_in_ledger_view) return found;
   or_fail(archive_read(chain_->files().old)
               .run(chain_->files().file, [&](const read_transaction& tx) {

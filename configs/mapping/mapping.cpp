@@ -51,6 +51,7 @@ void read_file_columns(section& section, file_form& out) {
     out.columns = read_names(section, "columns");
   }
   if (out.columns.empty()) section.fail("columns", "expected the names of the columns");
+  // "_" is a column to skip. Each gets a name of its own with "#", which `use_for` ignores.
   for (std::size_t i = 0; i < out.columns.size(); ++i)
     if (out.columns[i] == "_") out.columns[i] = "#" + std::to_string(i);
 }

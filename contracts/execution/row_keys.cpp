@@ -7,6 +7,8 @@ namespace tallymesh::contracts::row_keys {
 
 namespace {
 
+/// The index on row, closed, left_height and left_index. So `false` in a prefix means not
+/// closed.
 constexpr std::uint8_t by_departure = 0;
 /// Stands for the departure from the last key of a row.
 constexpr change_place never;
@@ -70,6 +72,8 @@ result<void, refusal> note_arrival(transaction& tx, const table& table, const by
                                    change_place created, std::int64_t keys) {
   TALLYMESH_TRY(const auto known, tx.get(table_name, entry_id(table.full_name, key, created)));
   if (!known) ++keys;
+  // An erasure of this key also reaches the deleted rows that have ended here, so their keys
+  // count.
   TALLYMESH_TRY(const auto deleted_here, rows_ending_at(tx, table, key));
   auto total = keys;
   for (const auto& row : deleted_here)

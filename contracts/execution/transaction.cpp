@@ -189,6 +189,8 @@ result<void, refusal> transaction::charge_size(const held_row& found) {
   return found.row ? charge(prices.byte * found.row->size()) : result<void, refusal>();
 }
 
+/// A row that exists can have been anonymised only if its table has personal fields. A missing
+/// one can have been erased only if its key has a history, or is below the floor.
 void transaction::note_if_erasable(const table& table, const bytes& key,
                                    const held_row& found) {
   if (found.row ? !table.personal.empty()
@@ -496,6 +498,7 @@ result<void, refusal> transaction::check_again(const deferred_check& written) {
   if (now.row.has_value() == written.deleted.has_value()) return {}; // a later write undid it
   if (written.deleted) return check_referrers(*definition, row_view(*written.deleted));
   TALLYMESH_CHECK(check_relations(*definition, written.key, row_view(*now.row)));
+  // Only for its check that the row fits the next version. The entries are written already.
   if (definition->change)
     TALLYMESH_CHECK(other_entries_moved(*definition->change, written.key, {}, now.row));
   return {};
@@ -682,8 +685,8 @@ result<bool, refusal> transaction::put_as(std::optional<change_place> identity, 
   }
   if (then == same_values::keep && at.exists() && has_same_fields(*at.before.row, after))
     return false;
-  // This also refuses a row that has these values already. `write_again` is for authors who
-  // must not learn whether it has.
+  // With `write_again`, this also refuses a row that has these values already. That mode is for
+  // authors who must not learn whether it has.
   if (to.is_append_only && at.exists()) return refuse(outcome::wrong_state, to.name);
   if (after.size() > limits::max_row_bytes) return refuse(outcome::too_large, to.name);
   TALLYMESH_CHECK(may_change(to, at.key));
@@ -720,7 +723,7 @@ transaction::begin_anonymising(const table& table, const bytes& key,
   std::erase_if(
       rest, [&](const auto& cell) { return std::ranges::binary_search(fields, cell.first); });
   TALLYMESH_CHECK(write_deletion(std::move(at)));
-  --effects_.deleted;
+  --effects_.deleted; // the receipt counts anonymising as one store, and no delete
   return cleared_row{key, std::move(rest), over_.changes() - 1};
 }
 

@@ -36,6 +36,8 @@ static value_list table_key(lua_State* lua, const std::string& table, value_list
   return as_declared(own_table(lua, table), std::move(key));
 }
 
+/// Without a limit, it asks for one row more than is allowed, so that `check_all` can tell
+/// whether there are too many.
 listing listing_argument(lua_State* lua, int number) {
   listing listing{.wanted = {.limit = max_listed_rows + 1, .descending = false}, .all = true};
   for (const auto& [name, given] : map_argument(lua, number)) {

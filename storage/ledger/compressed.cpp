@@ -1,4 +1,4 @@
-// Records that are compressed by LZ4: see README.md, "Compression".
+// Records that are compressed by LZ4: see storage/README.md, "Compression".
 #include "storage/record.hpp"
 
 #include <algorithm>
@@ -25,6 +25,7 @@ bytes piece_key(bytes_view key, std::size_t index) {
 /// Returns `plain` itself if it does not become shorter.
 bytes_view compress_piece(bytes_view plain, bytes& room) {
   if (plain.size() < min_compressed_bytes) return plain;
+  // A reader recognizes a compressed piece by its size, so it must be at least a byte shorter.
   room.resize(plain.size() - 1);
   const auto size =
       LZ4_compress_default(as_text(plain).data(), reinterpret_cast<char*>(room.data()),
@@ -98,6 +99,7 @@ bytes compressed_view::read(std::size_t offset, std::size_t size) const {
   out.reserve(size);
   while (out.size() < size) {
     const auto at = offset + out.size(), within = at % piece_bytes_;
+    // Only a read of a small part keeps its pieces, so that large reads do not empty the cache.
     const auto rest = piece(at / piece_bytes_, size < size_ / 2).subspan(within);
     put_bytes(out, rest.first(std::min(size - out.size(), rest.size())));
   }

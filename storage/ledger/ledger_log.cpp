@@ -15,7 +15,10 @@ namespace {
 constexpr std::string_view newest_head_key = "newest";
 constexpr record_kind signed_head_kind{"ledger", "head", hex_name};
 
-/// Of a subtree with 2^n leaves. The leaf `end` - 1 is the block at the height `end`.
+/// The root of the subtree over the leaves from `first` to `end` - 1, which must be 2^n leaves.
+/// The leaf `end` - 1 is the block at the height `end`, and its record has the roots of all
+/// subtrees that end there. A node that lacks this block can have the largest of these roots in
+/// a separate record (`put_log_edge`), so we look there first.
 digest stored_subtree(const transaction& tx, std::uint64_t first, std::uint64_t end) {
   const auto key = height_key(end);
   const auto level = static_cast<std::size_t>(std::countr_zero(end - first));

@@ -428,6 +428,7 @@ void environment::check_format(std::uint32_t format) const {
                                   "program that wrote it, and export the tables");
 }
 
+/// The database after the store's own is `meta`, which is never converted.
 std::optional<bytes> environment::convert(database in, bytes_view key, bytes_view value,
                                           std::uint32_t from, std::uint32_t to) const {
   if (from == to || in == about_.databases.size()) return std::nullopt;
@@ -680,8 +681,8 @@ void environment::write_locked(const std::function<void(write_transaction&)>& bo
   // A backup that was killed leaves its snapshot in the table of readers. That would keep all
   // freed pages from being reused, so we release it.
   mdb_reader_check(file_->env, nullptr);
-  // A full map must wait for all readers. To make that rare, we grow it early, whenever no
-  // reader is inside.
+  // A write that finds the map full must wait for all readers. To make that rare, we grow the
+  // map early, whenever no reader is inside.
   if (used_bytes() > file_->map_bytes / 4 * 3 && file_->gate.try_close()) grow_closed();
   for (;;) {
     try {

@@ -187,6 +187,7 @@ void command::timeout_option(std::uint64_t& out_s, std::string help, std::uint64
 
 void command::zone_option() {
   const auto assign = [app = state_->app](const std::string& input) {
+    // CLI11 reads the environment also for commands that are not run.
     if (!app->parsed()) return;
     if (!configs::is_time_zone(input))
       throw CLI::ValidationError("--zone",
@@ -245,8 +246,9 @@ std::vector<std::string> command::names_of_subcommands() const {
   return names;
 }
 
-/// The subcommand that is spelled like `word`, or those of groups that have this name, such as
-/// "backup restore". Empty if there is none.
+/// Suggests what the user may have meant by `word`. If groups have a subcommand of that name,
+/// it lists them, such as "backup restore" for "restore". Otherwise it returns the subcommand
+/// with the nearest spelling, or an empty text.
 std::string command::similar_commands(std::string_view word) const {
   const auto names = names_of_subcommands();
   std::string in_groups;

@@ -16,7 +16,7 @@ namespace tallymesh::tally {
 int run_program(int argc, char** argv, const std::function<void(command&)>& add_commands) {
   // A closed pipe (`tally list ... | head`) is reported as an error, not by SIGPIPE.
   std::signal(SIGPIPE, SIG_IGN);
-  std::signal(SIGXFSZ, SIG_IGN); // and a file size limit like a full disk
+  std::signal(SIGXFSZ, SIG_IGN); // a file size limit is reported like a full disk
   initialise_crypto();
   try {
     command program("tally", "Create, run and query a Tallymesh mesh.",
@@ -29,7 +29,9 @@ int run_program(int argc, char** argv, const std::function<void(command&)>& add_
 }
 
 error hand_over(const std::string& program, char** argv) {
-  const auto path = "/" / program_directory() / program; // never in the working directory
+  // The directory is empty if it is unknown. The "/" then keeps the path absolute, so that we
+  // never start a program from the working directory.
+  const auto path = "/" / program_directory() / program;
   ::execv(path.c_str(), argv);
   return make_error(errc::unavailable,
                     path.string() + ": " + std::strerror(errno)

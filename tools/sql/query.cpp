@@ -53,6 +53,8 @@ result<block_height> fix_height(client::connection& client,
   return height;
 }
 
+/// Whether the table's contract has changed after the height of the query. Changes of its rows
+/// do not count.
 result<bool> has_changed_since(read_context& context, const std::string& table) {
   TALLYMESH_TRY(const auto state,
                 context.client.find_row("mesh.contracts", {table.substr(0, table.find('.'))}));

@@ -14,8 +14,9 @@ namespace {
 using contracts::number_in, contracts::text_in;
 using signer_list = node::erasure_reader::signer_list;
 
-/// Other accounts can erase under the same id. Their orders count only if the reader has none,
-/// and names no author.
+/// The erasure orders of an operation. Several accounts can use the same id, so we return the
+/// orders of the author that the request names, or else those of the reader. Only if it names
+/// no author and the reader has no orders do we return those of other accounts.
 result<std::vector<value_map>> orders_of(const query_context& context,
                                          const operation_name& operation) {
   constexpr std::size_t max_orders = 100'000;
@@ -63,6 +64,8 @@ public:
     if (!lists_.contains(list)) {
       TALLYMESH_TRY(lists_[list], reader_.signers(row));
     }
+    // The signatures also cover whether this is the first and the last order of its operation,
+    // so that nobody can leave an order out of the certificate.
     const tallymesh::erasure_place place{
         number_in(row, "number"), index == 0 || !is_next_order(orders[index - 1], row),
         index + 1 == orders.size() || !is_next_order(row, orders[index + 1])};

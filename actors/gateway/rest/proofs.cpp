@@ -19,6 +19,7 @@ result<api::proof_text> get_row_proof(const call& handled) {
 
 result<api::proof_text> post_proofs(const call& handled, api::proof_request request) {
   std::vector<operation_id> ids;
+  // The ids have the type hex<16>, so they were checked when the body was read.
   for (const auto& id : request.ids)
     ids.push_back(*operation_id::from_hex(id));
   return proof_response(prove_own_operations(handled.context(), ids));

@@ -8,6 +8,7 @@ static webhook_status status_of_webhook(const webhook& hook, const std::string& 
                                         bool has_new_secret = false) {
   webhook_status status{hook.id,       hook.url, hook.account, hook.filter,
                         hook.disabled, problem,  hook.at,      hook.oldest_ms};
+  // The first key is the current one. The former one is listed until its overlap ends.
   for (const auto& each : hook.keys)
     if (&each == &hook.keys.front() || wall_clock_ms() < hook.former_key_until_ms)
       status.public_keys.push_back(public_text(each));
@@ -109,6 +110,7 @@ result<webhook_status> webhooks::perform(const remove_webhook& request) {
 result<webhook_status> webhooks::perform(const replay_webhook& request) {
   TALLYMESH_TRY(const auto hook, find(request.caller.party, request.id));
   auto changed = hook->kept;
+  // A webhook is disabled when its token is replaced. Its account can bind it to the new one.
   if (changed.account == request.caller.full_name())
     changed.token_hash = request.caller.token_hash;
   if (const auto reason = why_revoked(changed); !reason.empty())

@@ -1426,6 +1426,8 @@ void machine::schedule() {
 
 // --- status and repetition
 
+/// The `finalized_height` of a status is the executed height, which can be below
+/// `final_height()`. Peers request ranges up to it, and those are read from the ledger.
 status machine::own_status() const {
   return {frontier_,
           finalized_view_,
@@ -1678,6 +1680,7 @@ void machine::compare_attestation(node_index sender, const signed_item& attested
     peer.attested = std::max(peer.attested, height);
     return add_to_head(attested);
   }
+  // A new series of differences begins if the peer has agreed with us since its last one.
   if (!peer.differing || peer.attested >= peer.differing->first) peer.first_differing = height;
   peer.differing = {height, execution};
   const auto same = std::count_if(peers_.begin(), peers_.end(), [&](const auto& each) {

@@ -240,6 +240,8 @@ void machine::on(const peer_down& event) {
   fetcher_.peer_down(event.peer, now_ms_);
 }
 
+/// This node no longer follows its own batches, so `submitted_` forgets them, as in
+/// `take_over`.
 void machine::on(const own_lane_doubted&) {
   own_lane_ = lane_trust::lost; // S16.6
   submitted_.finalize(UINT64_MAX);
@@ -828,6 +830,8 @@ machine::verdict machine::check_lane(pending_cut& pending, node_index index,
       }
     }
     if (!here) {
+      // If `at` is above our chain, we first fetch only down to its tip. Otherwise `at` is on
+      // another branch, which can begin anywhere above `stop`.
       const auto tip = lane.tip();
       pending.gaps.push_back({at, tip.seq < at.seq ? std::max(stop.seq, tip.seq) : stop.seq,
                               certified, pending.request.leader});
@@ -843,6 +847,7 @@ machine::verdict machine::check_lane(pending_cut& pending, node_index index,
 /// lane is not checked again. If the block is certified, that lane switches to its branch
 /// (S1.7).
 machine::verdict machine::check(pending_cut& pending) {
+  // `size` counts the lanes that stay open. A complete one moves to `complete_bytes`.
   pending.gaps.clear();
   std::size_t size = 0;
   std::vector<node_index> open;

@@ -121,7 +121,8 @@ private:
       auto changes = changes_to(name, *done, result->position);
       if (changes.empty() && !with_all) continue;
       const auto* request = requests.find(*result);
-      // Steps and activations are the work of the voters, not of one operation.
+      // An operation of `mesh` changes these tables by an activation or a step of a migration.
+      // That cannot be replayed, and neither can an operation that we do not find.
       if (!changes.empty() && (request == nullptr || request->contract == "mesh")) return false;
       if (changes.empty() && (request == nullptr || !names_contract(*request, name))) continue;
       found_.push_back({stored->block, *request, origin_of(*request, result->lane), *result,

@@ -30,7 +30,8 @@ struct replay_request {
   std::function<dry_run_activation(contracts::overlay&, const contracts::table_source&,
                                    contracts::engine&)>
       activate;
-  std::size_t described = 0; ///< differences; the others are only counted
+  /// How many differences are described. Further ones are only counted.
+  std::size_t described = 0;
 };
 
 /// Returns the actions of which it has replayed a successful call.

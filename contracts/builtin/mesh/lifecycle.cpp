@@ -37,6 +37,9 @@ value or_null(const value_map& row, std::string_view field) {
   return found == nullptr ? value() : *found;
 }
 
+// The indexes of mesh.proposals (lifecycle.lua), by number: 0 by state, 1 by contract, 2 by
+// quota and state, 3 by quota and time.
+
 // --- rules
 
 /// How many nodes a rule needs; 0 asks for a quorum. It is at least f+1, also if the mesh has
@@ -65,7 +68,8 @@ result<std::optional<value_map>, refusal> row_of(transaction& tx, std::string_vi
   return tx.get(table, value_list{std::move(key)});
 }
 
-/// Expired proposals are not closed by a timer, but by the next operation that reads them.
+/// No timer closes an open proposal that has expired. It takes no more votes or verdicts, but
+/// keeps its state until the next proposal of the same quota closes it (`refuse_if_too_many`).
 bool has_expired(const transaction& tx, const value_map& proposal) {
   return tx.facts().time_ms > number_in(proposal, "until_ms");
 }
@@ -179,6 +183,7 @@ result<void, refusal> open_proposal(transaction& tx, std::string_view kind,
   // A contract can propose twice in one operation.
   TALLYMESH_TRY(const auto taken, row_of(tx, "mesh.proposals", id));
   if (taken) return refuse(outcome::not_unique, "id");
+  // Only a proposal with a source has to be verified before it can be accepted.
   const bool verified = kind == "install" || kind == "rollback";
   if (verified) {
     TALLYMESH_TRY(const auto limited,
@@ -764,6 +769,8 @@ result<void, refusal> decide_on_invalid_rows(transaction& tx, const std::string&
     return asked_for.empty() ? result<void, refusal>() : refused("not_waiting");
   if (!asked_for.empty() && !tx.rules().mesh().index_of(asked_for))
     return refused("unknown_party");
+  // The earlier decision lasts only while it has enough votes. The party that this vote names
+  // replaces it if that one has enough.
   value decided;
   for (const auto& node : {text_in(*progress, "deletes_invalid_rows"), asked_for}) {
     TALLYMESH_TRY(const auto votes, count_votes(tx, proposal, rules, node));

@@ -22,6 +22,9 @@ std::string day_of(std::int64_t time_ms) {
 ///
 /// Rows that retire one after the other within a prefix are marked as one range (`retirement`).
 /// A row that must stay ends the range.
+///
+/// The only table here without a `retire` rule is `deliveries_table` (see `due_floor`). The age
+/// of its rows is in the field `distributed_ms`, and they form no ranges.
 class retiring_step {
 public:
   retiring_step(transaction& tx, const table& old, const value_map& progress)
@@ -42,13 +45,15 @@ public:
           if (next->empty()) next.reset();
           break;
         }
+        // With a zero byte appended, it is the smallest key after this one.
         next.emplace(each.key).push_back(0);
         if (prefix) TALLYMESH_CHECK(retire(std::move(each), *prefix));
         if (!prefix) range_prefix_.reset();
         if (tx_.gas_used() >= end_gas) break;
       }
     }
-    // The rows of the books retire last, because the changes of a range must follow each other.
+    // The settlement rows that belong to the retired ones go last, because the changes of a
+    // range must follow each other.
     for (auto& [owner, key] : settlement_rows_) {
       TALLYMESH_TRY(auto held, tx_.held(*owner, key));
       TALLYMESH_CHECK(

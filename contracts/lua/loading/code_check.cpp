@@ -135,6 +135,7 @@ private:
     return taken;
   }
   std::uint8_t byte() { return static_cast<std::uint8_t>(take(1)[0]); }
+  /// Lua's varint: 7 bits in each byte, the highest first. The last byte has its top bit set.
   std::size_t count() {
     std::size_t number = 0;
     for (;;) {
@@ -200,6 +201,7 @@ const char* float_in(const function_code& function, std::uint32_t instruction) {
   static constexpr char fraction[] =
       "a number with a fraction is kept inexactly; write decimal(\"12.50\", 2)";
   const auto op = instruction & 0x7F;
+  // In a comparison with an immediate number, C says that the source had a float, such as 1.0.
   const bool float_operand = (instruction >> 24) != 0;
   if (op == op_div || op == op_divk)
     return "/ makes fractions that nodes may round apart; write // for whole numbers, or "
@@ -377,6 +379,8 @@ private:
   void jump(std::size_t at) {
     const auto before = at == 0 ? 0 : function_.code[at - 1], op = before & 0x7F;
     auto carried = decimals_;
+    // With k = 0, a test jumps if the value is nil or false, so that register has no decimal
+    // there.
     const bool jumps_if_nil = (op == op_test || op == op_testset) && (before >> 15 & 1) == 0;
     if (jumps_if_nil) carried[before >> 7 & 0xFF] = false;
     if (const auto target = jump_target(function_, at); target > at)

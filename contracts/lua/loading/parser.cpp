@@ -348,7 +348,8 @@ void declaration_parser::read_unique(table& into, const std::string& path) {
   }
 }
 
-/// `list`: those of the table, or of its SQL names.
+/// Appends to `list`, which is `into.references` or `into.sql.references`. Only the former get
+/// an index.
 void declaration_parser::read_references(table& into, std::vector<reference>& list,
                                          const std::string& path) {
   static constexpr char example[] =
@@ -420,8 +421,8 @@ void declaration_parser::read_hidden(table& into, const std::string& path) {
   }
 }
 
-/// Reads the readers from the table of fields on top. party_in needs the key, so this comes
-/// later.
+/// Reads who may decrypt each encrypted field, from the table of fields on top. `read_fields`
+/// cannot do this, because party_in needs the key, which is read after the fields.
 void declaration_parser::read_encrypted(table& into, const std::string& path) {
   for (field_number number = 0; number < into.fields.size(); ++number) {
     const auto& name = into.fields[number].name;
@@ -787,6 +788,7 @@ table declaration_parser::read_table(const std::string& contract_name,
     table.is_salted = true;
   });
   with("distribute", [&] { table.distributors = read_grantees(path + ".distribute", rows); });
+  // The fields that party_in names must be the first ones of the key, without a gap.
   if (owner_fields_[1] && !owner_fields_[0])
     fail(path + ".key",
          "must begin with " + table.fields[table.key[1]].name + ", because party_in names it");
@@ -804,6 +806,7 @@ table declaration_parser::read_table(const std::string& contract_name,
   if (!table.is_dropped) return table;
   if (table.settles)
     fail(path, "a table that settles cannot be dropped, because debts refer to its rows");
+  // The erasers stay, because the rows of a dropped table can still be erased.
   table.readers = table.storers = table.deleters = table.distributors = {};
   table.references = {};
   return table;

@@ -216,6 +216,7 @@ void print_top_of(std::ostream& out, shell_session& session, const std::string& 
   };
   static const tree_report nothing;
   const auto& earlier = before != nullptr ? *before : nothing;
+  // 1000 ms of processor time in a second are 100 %.
   char line[96];
   std::snprintf(line, sizeof line, "%.0f operations/s, processor %.0f %%",
                 grew(tree.operations_executed, earlier.operations_executed),
@@ -349,6 +350,7 @@ bool live_trace(shell_session& session, const words& given) {
   if (!session.json)
     std::cout << painted(colour::bold, "time             way  with               message")
               << '\n';
+  // The node ends the trace after `for_ms`. We wait longer, to get its last answer.
   follow(session, {{node, session.client.begin(node, topic::trace, to_map(arguments))}},
          milliseconds(*limit_ms + 2000), [&](node_index, const answer& answer) {
            if (!answer.failure.empty()) good = fail(answer.failure);

@@ -322,6 +322,7 @@ std::string director::why_not(const expectation& expected) const {
   for (const auto each : expected.nodes) {
     const auto node = "n" + std::to_string(each + 1);
     if (!stage_->running(each) || stage_->stopped(each)) return node + " does not run";
+    // Both numbers are sizes of ledgers, which begin at height 0.
     if (const auto height = stage_->disk(each).ledger().size(); height < expected.height)
       return node + " is at height " + std::to_string(height - 1) + ", not at "
              + std::to_string(expected.height - 1);

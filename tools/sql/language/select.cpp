@@ -204,6 +204,7 @@ std::string translator::order_by(bool has_positions) {
          });
 }
 
+/// SQLite itself reads LIMIT and OFFSET, so they must be converted to its native integers.
 std::string translator::limit() {
   if (!input_.accept("limit")) return {};
   auto sql = " LIMIT " + any_expression().passed_to("plain_integer");

@@ -74,6 +74,7 @@ result<moment> within_years(const moment& value) {
 }
 
 std::optional<chrono::sys_days> day_in(std::string_view text) {
+  // A day has at most eight digits. With more, the text has a time, even if that is midnight.
   constexpr int max_digits = 8;
   if (std::ranges::count_if(text, [](char c) { return c >= '0' && c <= '9'; }) > max_digits)
     return std::nullopt;
@@ -225,6 +226,7 @@ std::optional<std::string> format_field(const moment& value, char letter) {
   case 'w':
     return zero_padded(weekday.c_encoding(), 1);
   case 'W':
+    // The week of the year. Week 1 begins with the first Monday; the days before it are week 0.
     return zero_padded((days_before + 7 - (weekday - chrono::Monday).count()) / 7, 2);
   case '%':
     return "%";

@@ -337,6 +337,9 @@ std::string contract_name_for(local_database& local) {
   return name.empty() ? "shared" : name;
 }
 
+/// `node` always writes. It may write the rows of all owners unless --writers names it. Another
+/// writer may do so if it has no value, and some writer has one. If the readers are limited,
+/// they include all writers.
 rights_draft rights_of(const adopt_options& options, const std::string& node) {
   rights_draft rights{options.erasers.all(), options.readers.all(), {node}};
   const auto add = [](name_list& names, const std::string& name) {
@@ -359,7 +362,7 @@ rights_draft rights_of(const adopt_options& options, const std::string& node) {
   return rights;
 }
 
-/// The names of columns follow.
+/// The beginning of a note. The caller appends the names of the columns.
 std::string exposure_text(const std::string& content) {
   return "every party could read these " + content
          + ". No later version can encrypt them, so consider --encrypt or --except for";
@@ -776,6 +779,7 @@ struct join_options : first_options {
 /// the chain do. Returns the fields whose columns would round one of them.
 result<field_names> finer_times(const dialect& sql, const table_binding& binding,
                                 chain_view& chain) {
+  // `sizeof` counts the final zero byte, which stands for the point before the fraction.
   constexpr std::size_t sampled_rows = 1000, seconds_end = sizeof "2026-11-05T16:30:00";
   auto rounding = binding.columns();
   std::erase_if(rounding,
@@ -1000,7 +1004,8 @@ outcome join_contract(join_options options, const invocation& args) {
 
 // --- draft and accept
 
-/// Columns and tables that a person keeps local are not asked about again.
+/// Notes the new tables that --except names in the file, so that they are not asked about
+/// again.
 result<void> keep_new_tables_local(settings& file, local_database& local,
                                    const name_option& except,
                                    std::vector<std::string>& changes) {

@@ -38,7 +38,8 @@ public:
     return make_error(errc::expired, "the load was stopped");
   }
 
-  /// Keeps a round on its way, as long as there is enough for one.
+  /// Ends a transaction. While the sender is full, it waits for the round in flight and begins
+  /// the next one, so that sending overlaps with reading.
   result<void> commit(streaming::transaction end) {
     TALLYMESH_CHECK(sender.commit(std::move(end)));
     while (sender.is_full()) {
@@ -95,6 +96,9 @@ public:
       : job_(job), binding_(binding), declared_(*binding.declared), table_(declared_.full_name),
         group_(group), is_whole_(group == 0), counts_(binding) {}
 
+  /// Two held keys name no single row: `all_rows_of` stands for the whole table, as after a
+  /// TRUNCATE, and the empty key for the rows without a key. If the group has either, the whole
+  /// table is compared.
   result<void> open() {
     const auto all_rows = streaming::all_rows_of(table_);
     TALLYMESH_TRY(const auto known, job_.held.look_up({all_rows, {table_, ""}}));
@@ -166,6 +170,8 @@ private:
 
   // --- Held rows
 
+  /// Visits the group's rows of this table, without the two special keys (see `open`).
+  /// `condition`: the name of a section of sql/held.sql; empty for all rows.
   result<void> each_held_page(std::string_view condition,
                               const held_store::page_visitor& visit) {
     if (group_ == 0) return {};
@@ -177,6 +183,7 @@ private:
     });
   }
 
+  /// Values that were held before a TRUNCATE are dropped, because it has removed their rows.
   result<std::map<row_key, logged_change>> read_local(held_rows& rows) {
     for (auto& [key, row] : rows)
       if (row.version() != nullptr && row.version()->number < truncated_at_)
@@ -649,8 +656,9 @@ result<std::vector<std::uint64_t>> due_groups(const plan& planned, local_databas
   return groups;
 }
 
-/// The comparison of a whole table cannot tell whose differences it finds. So if one is due, it
-/// takes along all groups that have rows of that table.
+/// The comparison of a whole table cannot tell to which group a difference belongs. So a due
+/// group that needs one is merged with all groups that have rows of that table. These can need
+/// the comparison of another table, so it repeats until nothing is merged.
 result<void> merge_groups_of_whole_tables(repair_job& job) {
   auto& ours = job.local.ours();
   for (std::size_t merges = 1; std::exchange(merges, 0) > 0;)

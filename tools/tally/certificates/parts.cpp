@@ -96,6 +96,7 @@ result<std::vector<std::string>> confirm_handovers(const std::vector<handover>& 
   auto trusted = sources_of(anchor);
   for (std::size_t i = 0; i < claimed.size(); ++i) {
     const auto epoch = std::to_string(claimed[i].next.epoch);
+    // The first block of a proof is the one that has ended the epoch.
     if (i < known_handovers.size()) {
       if (claimed[i].proof.blocks[0]->id == known_handovers[i].proof.blocks[0]->id) continue;
       return make_error(errc::conflict, "invalid " + noun + ": its handover to epoch " + epoch
@@ -191,6 +192,7 @@ result<proof_basis> signer_list::basis(const std::vector<signer>& checked, block
       && (height > last_block->content.height || time_ms > last_block->content.time_ms))
     return make_error(errc::conflict, "invalid certificate: the voters of " + name
                                           + " have signed it, but this epoch had ended before");
+  // The quorum is n - f.
   proof_basis out{epoch, voters, voters - (voters - 1) / 3, {}, {}, trusted};
   for (const auto& each : checked)
     (each.is_proven ? out.proven : out.vouched).push_back(nodes[each.place].name);

@@ -22,6 +22,7 @@ row_scan::next_range(const storage::walk_range& rest) const {
   }));
   if (!range) return range;
   const contracts::bytes_less is_below;
+  // Stop if the range lies wholly beyond `rest`. An empty upper bound means that there is none.
   if (rest.descending ? !range->to.empty() && !is_below(start, range->to)
                       : !end.empty() && !is_below(range->from, end))
     return std::optional<contracts::key_range>();
@@ -32,7 +33,7 @@ row_scan::next_range(const storage::walk_range& rest) const {
 }
 
 /// An ascending page continues after its position, but the next one must include `end` itself.
-/// So this returns a position that is below `end`, and not below any smaller key.
+/// So this returns a position just below `end`: no possible key lies between the two.
 static bytes position_before(bytes end) {
   if (end.back() == 0) {
     end.pop_back();

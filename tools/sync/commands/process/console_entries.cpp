@@ -8,6 +8,9 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
+// A version has the form BARE[_withCOUNT][_atHEIGHT]. The bare version has no underscore, and
+// begins with "d" if it is one of paused deletes.
+
 /// The version of a conflict that can be overwritten ends with this, and with the height of the
 /// last change of its row.
 constexpr std::string_view height_mark = "_at";
@@ -26,7 +29,8 @@ std::uint64_t number_after(std::string_view mark, const std::string& version) {
 
 bool names_deletes(const api::sync_choice& request) { return request.version.starts_with('d'); }
 
-/// Outbox and inbox have the same numbers, so those of the inbox are negative.
+/// An entry of the outbox and a row of the inbox can have the same number. So a report negates
+/// the numbers of the inbox.
 void describe_deletes(std::vector<api::sync_entry>& entries, const waiting_deletes& deletes,
                       bool are_local) {
   constexpr std::size_t max_tables = 6;
@@ -202,7 +206,8 @@ result<std::optional<value_map>> row_seen_at(std::uint64_t height, const row_key
 
 } // namespace
 
-/// It reads all unfinished entries, so it may take only a twentieth of the time.
+/// Fills `dependents_`. That reads all unfinished entries, which can take long. So after a
+/// count, it keeps the old numbers for 19 times as long as the count took.
 result<void> console_entries::count_dependents(const status& now, local_database& local,
                                                const entry_decoder& decoder) {
   const auto began = std::chrono::steady_clock::now();

@@ -316,10 +316,13 @@ void applier::on(inbox_read inbox) {
              && !batch_.input.groups.contains(stored.transaction);
     };
     const auto& origin = row.change.origin;
+    // R4.2: an erasure does not wait for its group, unless the row has moved here from a key
+    // that this batch lacks.
     const bool may_go_alone =
         row.is_erased() && (origin.empty() || batch_.tasks.contains(origin));
     // A large transaction waits for its end (R2.7), and a paused delete for a person (R4.3). A
-    // row of a group waits unless this batch releases the whole group.
+    // row of a group waits unless this batch releases the whole group. A row also waits if its
+    // fetch could return changes that are still to come, or if its table could not be counted.
     if (status == inbox_status::incomplete
         || (status == inbox_status::paused && !row.stored.empty())
         || (!may_go_alone && std::ranges::any_of(row.stored, is_unreleased)))
@@ -911,6 +914,8 @@ void applier::plan_update(task& row, const local_row& local, const value_map& ta
             || (is_as_before && stored->fields.contains(name)));
     if (!is_of_chain && !is_anonymised) write.copied.insert(name);
   }
+  // R4.7: anonymising takes values out of the chain's history. If `before` has none of the
+  // copied fields, we cannot tell whether the chain had their values.
   write.copies_in_doubt =
       !change.anonymised.empty() && std::ranges::none_of(write.copied, [&](const auto& name) {
         return find(change.before, name) != nullptr;

@@ -50,6 +50,7 @@ public:
   result<std::size_t> open(const start& known_start) override {
     TALLYMESH_CHECK(list_partitions());
     TALLYMESH_TRY(const auto cluster_id, catalog_.brokers().id());
+    // A digest of the id, without the prefix "tally_".
     const auto cluster = derived_name(cluster_id).substr(6);
     TALLYMESH_TRY(on_chain_, progress_in(known_start.on_chain, plan_, partitions_));
     TALLYMESH_TRY(const auto state, local_.state());
@@ -86,6 +87,7 @@ public:
     };
     const auto streams =
         partitions_.size() + std::ranges::count_if(partitions_, is_blocked_stream);
+    // The main stream is the additional one.
     if (streams <= max_partitions) return streams + 1;
     return make_error(
         errc::bad_config,
@@ -238,7 +240,10 @@ private:
     return {};
   }
 
-  /// K11: reports each table once for the changes that the topics of its partitions have now.
+  /// K11: a table can be partitioned in its database. Debezium may then write its changes to a
+  /// topic for each partition, which we do not read. So if a table has had no change, we look
+  /// for such topics. If they have changes, the table becomes unverified, and again whenever
+  /// their number of records has changed.
   result<void> discover_partitions() {
     std::vector<std::string> unchanged;
     for (std::size_t table = 0; table < tables(); ++table) {
@@ -402,6 +407,8 @@ private:
           blocked.emplace_back(blocked_since(known_start.on_chain, plan_, partitions_[i]));
       const bool is_blocked =
           table_of_[i] != merger::markers && bindings_[table_of_[i]]->is_blocked;
+      // K12: a table that is newly blocked will be read again from here. So will one that was
+      // blocked already, if a gap has made its earlier position useless.
       if (since ? !gap.empty() : is_blocked) since = progress;
     }
     for (std::size_t i = 0; i < starts.size(); ++i) {
@@ -930,7 +937,8 @@ private:
                           });
   }
 
-  /// Of the rows that are not among `kept`. They all wait for a person.
+  /// Yields deletes for the rows of the chain and the held rows whose keys are not in `kept`.
+  /// Each delete pauses until a person decides.
   result<void> yield_deletes(const table_binding& binding,
                              const std::unordered_set<std::string>& kept,
                              transaction_sink& sink) {
@@ -958,6 +966,8 @@ private:
     return is_in_transaction_ ? end_transaction(sink) : result<void>();
   }
 
+  /// `suspect` skips a cause that it has just stored. The begin of a comparison must not hide a
+  /// repeated one, so the last cause is forgotten before and after it.
   result<void> begin_snapshot(std::size_t table) {
     const auto& binding = *bindings_[table];
     last_causes_.erase(table);
@@ -995,7 +1005,9 @@ private:
       if (!sink.is_drained()) return {};
     }
     auto passed = *std::exchange(barrier_, std::nullopt);
-    ++records_read_; // the events behind it are there already
+    // The events behind the barrier are fetched already. So `read` must report progress, or the
+    // caller would wait for Kafka.
+    ++records_read_;
     if (passed.type == change) return take(std::move(passed), sink);
     return passed.type == snapshot_began ? begin_snapshot(table) : end_snapshot(table);
   }

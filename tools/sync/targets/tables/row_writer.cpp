@@ -389,8 +389,8 @@ private:
     return for_each_goal(std::bind_front(&row_writer::prepare, this));
   }
 
-  /// They are of one table. Leaves out a key that the database spells differently, or has
-  /// twice.
+  /// Fills `old_row` of these goals, which are of one table, with one query. Leaves out a key
+  /// that the database spells differently, or has twice; `prepare` then reads its row.
   result<void> read_old_rows(std::span<goal* const> rows) {
     const auto& binding = *rows.front()->binding;
     const auto& table = replica_.table_of(binding);
@@ -1065,6 +1065,7 @@ private:
     if (replica_.skips_foreign_keys()) return {};
     for (const auto i : left) {
       auto& row = goals_[i];
+      // Only rows that are still to be inserted or deleted.
       if (row.exists == (row.values != nullptr)) continue;
       auto cells = row.values ? whole_row(row) : exact_row();
       for (const auto& key : replica_.foreign_keys())
@@ -1144,6 +1145,8 @@ private:
         if (change.before) changed_values(*row);
       }
       row->is_checked = false;
+      // A trigger must neither change the key of a shared row nor delete it. If we have taken
+      // the row out, one captured delete is our own.
       if (!change.old_key.empty()
           || (change.is_delete() && row->values && !std::exchange(row->is_taken_out, false)))
         violations_.try_emplace(
@@ -1409,6 +1412,7 @@ result<std::uint64_t> count_dependents(local_database& local, const plan& planne
   TALLYMESH_TRY(
       const auto rows,
       local.select("inbox_keys_with_status", {{"status", constant(inbox_status::referenced)}}));
+  // As erasures, the cascades make no copies of the rows that they delete. All is rolled back.
   std::vector<row_write> writes;
   for (const auto& row : rows)
     if (const auto key = row_key::from_text(row["row_key"]);

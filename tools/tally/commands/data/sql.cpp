@@ -59,7 +59,8 @@ public:
     if (pending_.empty() && trim(line).starts_with('.'))
       return run_command(trim(line, " \t\r;"));
     pending_.append(line) += '\n';
-    // A long statement is not split again for each of its lines.
+    // A long statement is not split again for each of its lines. Only ";" can complete it, and
+    // only the "/" of "*/" can show that the pending text was just a comment.
     if (pending_.size() > line.size() + 1 && line.find_first_of(";/") == line.npos) return {};
     auto statements = split_statements(pending_);
     pending_ = std::move(statements.rest);
