@@ -221,7 +221,7 @@ std::vector<change_place> query_context::rows_erased_by(const erasure_reach& ord
       if (entry.place < order.before && !entry.change.is_retirement()) {
         TALLYMESH_TRY(next, place_before_row(entry));
       }
-    } while (next.height != 0);
+    } while (next.height != 0 && next >= erased_before);
     return {};
   };
   // Blocks that were given up never return, and must not stop the reader's events for ever.
