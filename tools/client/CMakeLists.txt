@@ -26,8 +26,8 @@ set(archives tallymesh_client tallymesh_curl_channel tallymesh_json tallymesh_te
 install(TARGETS ${archives} ARCHIVE DESTINATION lib/tallymesh ${component})
 install(FILES client.hpp DESTINATION include/tallymesh ${component})
 foreach(header
-    messages/api/accounts messages/api/audit messages/api/chain messages/api/erasures messages/api/events messages/api/json messages/api/local_data
-    messages/api/logins messages/api/members messages/api/node messages/api/operations messages/api/tables
+    messages/api/accounts messages/api/audit messages/api/chain messages/api/copies messages/api/erasures messages/api/events messages/api/json
+    messages/api/local_data messages/api/logins messages/api/members messages/api/node messages/api/operations messages/api/tables
     messages/base/bytes messages/base/described messages/base/keys messages/base/result messages/encoding/value
     messages/text/json_fields messages/text/json_out
     tools/client/connection tools/client/http_client tools/client/loader tools/client/request_signer tools/client/types)
