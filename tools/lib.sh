@@ -51,7 +51,7 @@ missing_packages() {
 install_packages() {
   local missing
   command -v dpkg-query > /dev/null ||
-    fail "this script needs Debian 12 or 13; on other systems install the packages in tools/packages and use cmake"
+    fail "this script needs Debian 12; on other systems install the packages in tools/packages and use cmake"
   mapfile -t missing < <(missing_packages "$@")
   if [ "${#missing[@]}" -eq 0 ]; then return; fi
   say "installing ${#missing[@]} Debian packages of those in tools/packages"
