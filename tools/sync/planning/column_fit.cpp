@@ -99,7 +99,8 @@ bool text_takes_all(const dialect& sql, const local_column& column, const field&
          && text_length(type) * (counts_bytes && has_any_character ? 4 : 1) <= column_field.max;
 }
 
-/// By the affinity of the column. SQLite's floats keep 15 digits.
+/// SQLite can convert a value to the affinity of its column. It derives the affinity from words
+/// in the declared type, where "int" wins over all others. Its floats keep 15 digits.
 bool sqlite_takes_all(const local_column& column, const field& type) {
   using enum field_kind;
   if (is_among(type.kind, {bytes, date, datetime, local_datetime, uuid})) return true;
@@ -125,7 +126,8 @@ bool takes_all(const dialect& sql, const local_column& column, const field& colu
     return text_takes_all(sql, column, column_field, type);
   case column_kind::number:
     if (column.base_type == "numeric") return type.is_exact_number();
-    // These take fewer values than their fields.
+    // Here `column_field` allows more than the column does. A `year` rejects or alters most
+    // numbers of its field's range, and an unsigned decimal rejects negative ones.
     if (is_declared(column, {"year"})
         || (is_declared(column, {"unsigned"}) && column_field.kind != int64
             && limits_of(type, type.scale).first < 0))
@@ -160,6 +162,7 @@ column_fit fit_of(const dialect& sql, const field_binding& shared) {
   if (column.base_type.empty() && !column.type.empty())
     return column_fit::whole; // we create it
   auto type = *shared.field;
+  // The chain refuses a longer key, so no longer value can arrive, whatever the field allows.
   if (column.is_key && is_among(type.kind, {field_kind::text, field_kind::bytes}))
     type.max = std::min(type.max, max_key_bytes);
   const auto column_field = field_for(sql.traits.product, column);
@@ -167,11 +170,14 @@ column_fit fit_of(const dialect& sql, const field_binding& shared) {
   const bool are_times =
       is_among(column_field.kind, {field_kind::datetime, field_kind::local_datetime})
       && is_among(type.kind, {field_kind::datetime, field_kind::local_datetime});
-  // For an open type, a person has chosen the field.
+  // For some types, such as a numeric without a scale, no field is exact. A person has then
+  // chosen the field, and the writer can still have the same type as this column.
   const bool may_be_chosen =
       !why_type_is_open(column).empty()
       && (type.is_exact_number()
           || is_among(type.kind, {field_kind::text, field_kind::float64}));
+  // With `is_link`, an unsigned bigint gets a field of only 63 bits, as it does at a writer
+  // that keeps generated keys in it.
   const bool fits_like_writer =
       are_times || may_be_chosen || covers(column_field, type)
       || covers(field_for(sql.traits.product, column, /*is_link=*/true), type);

@@ -158,7 +158,9 @@ private:
            + join(match.missing, &contracts::field::name));
     for (const auto* field : match.missing) {
       const auto column = with_adopted_column(sql, declared_, *field).column;
-      // R5.1: a person pastes these into a client.
+      // A table that we have created needs no statement, because the plan adds each column that
+      // the file lists. R5.1: a person pastes the statements into a client, so we print none
+      // with a name that the client could misread.
       if (is_created_ || !sql.is_safe_in_script(column.name + binding_.settings.local))
         continue;
       builder_.out.missing_columns.push_back(add_column(sql, binding_.table, column));
@@ -171,8 +173,9 @@ private:
     return std::ranges::count(recorded_, field, &column_fields::value_type::second) > 0;
   }
 
-  /// Only a mapping can name a column loosely. R3.1: one that is lost is not replaced by a
-  /// similar one.
+  /// The column that the rule names, or null. Only a mapping may name it loosely, as
+  /// `match_by_name` allows. R3.1: if the column of a shared field has gone, another column
+  /// with a similar name does not replace it.
   const local_column* column_for(const configs::field_rule& rule) const {
     const auto similar = match_by_name(names_in(binding_.table.columns), {rule.column});
     if (similar.empty()) return nullptr;
@@ -278,6 +281,9 @@ private:
       return refusal(
           advice::encrypted_constant,
           " is encrypted, so a constant cannot select rows by it; correct the mapping");
+    // A hidden field can be neither received nor checked for conflicts. So it can only be sent,
+    // and only with on_conflict = "local". An encrypted field that the node cannot read is
+    // exempt, because it is always sent without a condition.
     if (!is_write_only && is_always_hidden(declared_, field, builder_.account)
         && (binding_.receives || binding_.settings.on_conflict != conflict_rule::local))
       return refusal(advice::hidden_field, " is hidden from "

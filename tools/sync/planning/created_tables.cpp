@@ -83,6 +83,7 @@ result<statements> create_service_tables(const dialect& sql,
             "tally sync needs the name " + name
                 + ", but the database has another table with this name; rename it");
     for (const auto& index : table.indexes)
+      // An interrupted set-up has created this index already, and a second attempt would fail.
       std::erase_if(definition, [&](const sql_fragment& statement) {
         return statement.text().starts_with("create index " + index + " ");
       });
@@ -138,7 +139,9 @@ static statements change_column(const dialect& sql, const local_table& table,
   if (column.kind == column_kind::dynamic || sql.traits.product == database::product::sqlite
       || !sql.is_safe_in_script(column.name + table.name + type.text()))
     return {};
-  // MODIFY drops what it does not repeat. Only MariaDB shows each default as SQL.
+  // In MariaDB and MySQL, MODIFY replaces the whole definition of the column, so `attributes`
+  // repeats what must stay. Only MariaDB's catalog shows each default as SQL that we can
+  // repeat. In MySQL we repeat only a constant.
   const auto constant = constant_default(column);
   const bool is_sql = sql.traits.product == database::product::mariadb
                       && sql.is_safe_in_script(column.default_sql.text());
@@ -170,6 +173,7 @@ static statements change_column(const dialect& sql, const local_table& table,
                   : " comment " + sql.quoted(column.comment))}};
   if (sql.traits.product != database::product::postgresql)
     return sql.script("change_column", arguments);
+  // PostgreSQL changes the type and NOT NULL with separate statements.
   auto all = type.empty() ? statements() : sql.script("change_column", arguments);
   if (needs_null) all.push_back(sql.fill("allow_null", arguments));
   return all;
@@ -213,6 +217,8 @@ static void widen_column(const dialect& sql, const table_binding& binding,
         widened({.kind = field->kind, .choices = column.choices}, *field).choices;
     const bool is_postgresql = sql.traits.product == database::product::postgresql;
     wider.type = is_postgresql ? "" : "enum(" + join(choices, quoted) + ")";
+    // In PostgreSQL the column keeps its type, and that type gets the new labels. They follow
+    // the present ones in `choices`.
     if (is_postgresql && sql.is_safe_in_script(joined(choices)))
       for (const auto& choice : std::span(choices).subspan(column.choices.size()))
         found.additions.push_back(
@@ -280,10 +286,13 @@ set_up_step create_table(const dialect& sql, table_binding& binding) {
     if (const auto* shared = binding.column_of(field->name))
       parts.push_back(definition_of(sql, binding, *shared));
   if (!table.key.empty()) parts.push_back("primary key (" + join(table.key, identifier) + ")");
+  // MariaDB and MySQL number a column only if an index begins with it. In a key of several
+  // columns, the owner can come first.
   if (const auto* serial = binding.column_of(binding.declared->sql.serial);
       !binding.settings.is_mirror() && serial && serial->column.is_key && table.key.size() > 1)
-    parts.push_back("unique (" + identifier(serial->column.name)
-                    + ")"); // the key also has the owner
+    parts.push_back("unique (" + identifier(serial->column.name) + ")");
+  // This constraint adds nothing to the primary key. Its name marks the table as our mirror;
+  // see local_table::has_mark.
   if (binding.settings.is_mirror())
     parts.push_back("constraint " + bare_identifier(derived_name(table.name)) + " check ("
                     + identifier(table.key.front()) + " is not null)");
@@ -338,6 +347,7 @@ void plan_mirror_columns(const dialect& sql, table_binding& binding, plan& plann
         !comment.empty() && (is_new ? "" : present->comment) != column.comment)
       planned.after_load.push_back({set_up_step::kind::alter_table, {}, std::move(comment)});
   }
+  // Make `table` what it will be: the needed columns, and the old ones that a view keeps.
   std::erase_if(table.columns, [&](const local_column& column) {
     return !column.is_in_view
            || std::ranges::count(needed, column.name, &local_column::name) > 0;

@@ -94,8 +94,9 @@ sql_fragment load_order(const dialect& sql, const table_binding& binding) {
   return parts.empty() ? "" : "order by " + join(parts, std::identity());
 }
 
-/// It sorts by the number of ancestors, including the table itself. A table has fewer than its
-/// children, and as many as the other tables of its cycle. So cycles need no special case.
+/// It sorts by the number of ancestors, which includes the table itself. A table has fewer
+/// ancestors than its children, and as many as the other tables of its cycle. So cycles need no
+/// special case.
 std::vector<const table_binding*> parents_first(std::vector<const table_binding*> tables) {
   std::map<const table_binding*, std::vector<const table_binding*>> parents;
   for (const auto* child : tables)
@@ -124,6 +125,9 @@ result<std::string> script_of(const dialect& sql, const plan& planned) {
                                  + " in a script; let `tally sync run` do the set-up");
   auto script = sql.fill("script_start").text() + "\n";
   const auto add = [&](const set_up_step& step) {
+    // R5.1: reading the application's rows can run code of their table's owner, so an
+    // administrator must not do it. The steps for a file of the state do not belong to this
+    // database at all.
     if (step.action == set_up_step::kind::read_rows
         || (planned.log.has_state_file && step.is_for_our_tables()))
       return;

@@ -20,6 +20,8 @@ result<void> plan_service_tables(plan_builder& builder) {
   const auto& sql = builder.state_sql;
 
   TALLYMESH_TRY(auto tables, create_service_tables(sql, catalog.own_tables));
+  // A new copy has exchanged no row yet, so the erasures and recoveries up to now do not
+  // concern it. It records them as dealt with.
   append(tables, store_state(sql, {{state_key::chain, chain.self.chain},
                                    {state_key::instance, state.instance},
                                    {state_key::format, std::to_string(first_service_format)},
@@ -59,6 +61,8 @@ void plan_format_changes(plan_builder& builder) {
 
 // --- Tables that come and go
 
+/// Leaves out the application's tables whose table the contract has dropped. A mirror of such a
+/// table stays in the list, because it must be emptied (R1.3).
 void select_tables(plan_builder& builder) {
   for (const auto& table : builder.file.tables) {
     const auto* declared = builder.input.chain.table(table.chain);
@@ -136,7 +140,8 @@ void notice_new_tables(plan_builder& builder) {
 
 // --- References between tables (R7.2)
 
-/// The fields of these columns. Empty unless all are shared.
+/// The fields of the columns on one `side` of the foreign key. Empty unless all these columns
+/// are shared.
 std::vector<std::string> fields_of(const table_binding& binding, const foreign_key& key,
                                    std::string foreign_key::part::*side) {
   std::vector<std::string> names;
@@ -155,7 +160,9 @@ void add_link(table_binding& child, std::vector<std::string> from, table_binding
     if (std::ranges::count(*links, added) == 0) links->push_back(std::move(added));
 }
 
-/// By the foreign keys of the database, and the references of the contract.
+/// Sets `parents` and `identities` of each table, from the foreign keys of the database and the
+/// references of the contract. Blocked tables count too, because a change must also wait if it
+/// refers to a waiting row of such a table. A mirror is linked only to other mirrors.
 void link_tables(plan& planned) {
   std::map<sql_fragment, table_binding*> by_sql_name;
   std::map<std::string, table_binding*> by_chain, mirrors;
@@ -205,6 +212,8 @@ void plan_triggers(plan_builder& builder, const capture& source) {
                   sql.script("grant_for_triggers", binding.arguments(sql)),
                   sql.script("probe_for_triggers", binding.arguments(sql))});
   if (!builder.is_loaded(binding)) {
+    // R8.4: our tables are about to get rows of one more table. Whoever may not read that table
+    // must lose the right to read ours before the triggers exist.
     const auto revokes = sql.limit_readers();
     step.sql.insert(step.sql.begin(), revokes.begin(), revokes.end());
   }
@@ -328,6 +337,8 @@ void plan_backfill(plan_builder& builder, const table_binding& binding,
   // A partner's migration fills the new column with its default. A backfill replaces no value
   // of the chain, so if that default came first, it would keep out the adopter's real value.
   const auto default_value = constant_default(column);
+  // To leave out the default, the statement compares with `<>`. JSON, and the types that we
+  // only pass on as text, may have no such comparison.
   const bool skips_default =
       default_value && is_listed(builder.file.joined, binding.contract->name)
       && column.kind != column_kind::other && !column.base_type.text().starts_with("json");
@@ -366,6 +377,8 @@ void plan_backfills(plan_builder& builder) {
 void plan_grants(plan_builder& builder) {
   auto& planned = builder.out;
   const auto& rights = builder.input.catalog.rights;
+  // The grants so far can include the one that lets us act as a replica (see `check_triggers`).
+  // So we already ask for the rights that a replica needs.
   const bool is_replica = planned.acts_as_replica || !planned.grants.empty();
   auto& for_keys = builder.state.is_set_up() ? planned.later_grants : planned.grants;
   for (const auto& binding : planned.tables) {
@@ -377,6 +390,9 @@ void plan_grants(plan_builder& builder) {
                    "its owner could run code as this superuser, by a default or a constraint; "
                    "use an ordinary user");
     for (const auto& key : planned.foreign_keys) {
+      // For a parent, we look for the rows that a write would orphan (R2.5). For a child, we
+      // look for its parent row, but only if the database does not check the key at once. A
+      // replica must also lock that row.
       if (key.parent_table == binding.table.sql_name) for_keys.insert(key.read_child_grant);
       if (key.child_table != binding.table.sql_name || !(is_replica || key.is_deferrable))
         continue;
@@ -384,6 +400,7 @@ void plan_grants(plan_builder& builder) {
           {key.read_child_grant, is_replica ? key.lock_parent_grant : key.read_parent_grant});
     }
   }
+  // The statement for a right that we have already is empty.
   planned.grants.erase("");
   for_keys.erase("");
   for (const auto& grant : planned.later_grants)
@@ -453,8 +470,9 @@ void check_acknowledging(plan& planned) {
 /// - The plan's `load_version` covers those of all tables that receive.
 /// - The plan's `version` also covers what a running process relies on, but needs no load.
 void set_versions(plan& planned, const client::session& session) {
-  // A load keeps the mirrors while they have lost rows (R4.5). If a person gives these up
-  // during such a load, its version must not count as loaded afterwards.
+  // A load does not refill the mirrors while they have lost rows (R4.5). A person can give
+  // these rows up during such a load, and the mirrors then need another one. So the two loads
+  // must have different versions.
   const auto account = account_identity(session) + (planned.keeps_lost_rows ? " lost" : "");
   auto loaded = account + join(planned.emptied, &sql_fragment::text);
   auto all = planned.why_incomplete({}) + (planned.acts_as_replica ? "replica" : "")
@@ -554,6 +572,8 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
   if (file.acknowledges_deliveries) check_acknowledging(planned);
   planned.keeps_lost_rows = state.keeps_lost_rows;
   set_versions(planned, input.chain.self);
+  // This step has no SQL, because each load runs `emptied` by itself. The step describes that
+  // to a person, and makes the load happen even if no table receives any more.
   if (!planned.emptied.empty() && state.loaded_for != planned.load_version)
     planned.with_load.push_back(
         {step_kind::alter_table, "empty the mirrors that cannot follow the chain", {}});
@@ -573,6 +593,7 @@ std::vector<set_up_step> plan_write_guards(const dialect& sql, const catalog_sna
     for (const auto* event : {"_insert", "_update", "_delete"})
       is_complete = is_complete && is_listed(table.write_guards, guard + event);
     const bool is_up_to_date = is_needed ? is_complete : table.write_guards.empty();
+    // A table without columns does not exist.
     if (table.columns.empty() || is_up_to_date) continue;
     const sql_arguments arguments{{"guard", bare_identifier(guard)},
                                   {"function", sql.table(guard)},

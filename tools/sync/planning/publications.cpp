@@ -6,7 +6,8 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
-/// Runs the statements, or asks an administrator for them.
+/// Plans the statements as a step. If our user may not run them, they become a grant, which an
+/// administrator must run.
 void publish(plan_builder& builder, bool is_allowed, std::string description, statements all) {
   if (is_allowed)
     builder.out.set_up.push_back(
@@ -77,6 +78,7 @@ void plan_publication(plan_builder& builder, const std::string& name, bool is_fo
   const auto* present = log.publications.contains(name) ? &log.publications.at(name) : nullptr;
   const bool is_usable = present != nullptr && present->is_intact;
   std::vector<sql_fragment> added;
+  // It begins with all members of the publication. The loop takes out those that stay.
   auto dropped = is_usable ? present->tables : decltype(present->tables)();
   bool is_allowed = (present == nullptr || present->may_alter) && (is_usable || log.may_create);
   for (auto& binding : builder.out.tables) {
@@ -91,8 +93,9 @@ void plan_publication(plan_builder& builder, const std::string& name, bool is_fo
     added.push_back(table);
     is_allowed = is_allowed && log.tables.at(table).may_publish;
   }
-  // The changes of a table that has a problem must hold their transactions, unless that would
-  // stop the application (R8.8).
+  // A blocked table is not in the plan, so it is still in `dropped`. But the log must go on
+  // showing its changes, or their transactions could not be held (R2.9). So while there is any
+  // problem, a table leaves only if being published would stop the application (R8.8).
   std::erase_if(dropped, [&](const auto& table) {
     return !builder.out.problems.empty()
            && (is_for_inserts || !log.tables.contains(table.first)
@@ -144,6 +147,7 @@ std::optional<advised_text> why_log_is_unusable(const log_catalog& log, bool is_
         advice::synchronous_standbys,
         "with its synchronous_standby_names, the server could take the reader of its log "
         "for a standby; list the names of the standbys there"};
+  // After the set-up, our own slot and connection take up some of that room.
   if (!log.has_room && !is_set_up)
     return advised_text{
         advice::no_room_for_slot,
@@ -185,6 +189,7 @@ first_problem check_for_log(plan_builder& builder, const table_binding& binding)
                    "it has no primary key, so a new partition would have no "
                    "replica identity, and refuse updates"};
   auto columns = key_columns(binding);
+  // The replica identity need not have the owner's column if we know its value without the log.
   if (const auto* owner = binding.constant_owner(); owner != nullptr && columns.size() > 1)
     std::erase(columns, owner->column.name);
   const auto has_key = [&](const auto& identity) {
@@ -210,6 +215,7 @@ void plan_topics(plan_builder& builder) {
         inexact_columns[shared->column.inexactness].push_back(name + "." + shared->column.name);
     if (!builder.is_loaded(binding))
       builder.record(name, table_events::load_queued{binding.settings.chain});
+    // The loop reads a copy, because `record` replaces the state of the table.
     for (const auto& [column, state] : table_state(builder.state_of(binding)).columns)
       if (state.backfill == backfill_phase::pending) { // R3.3
         builder.record(name,
@@ -247,6 +253,7 @@ void plan_log(plan_builder& builder) {
     if (!builder.is_loaded(binding))
       builder.record(
           name, table_events::load_queued{binding.settings.chain, sending_phase::snapshot});
+    // The loop reads a copy, because `record` replaces the state of the table.
     for (const auto& [column, state] : table_state(builder.state_of(binding)).columns)
       if (state.backfill == backfill_phase::pending) { // R3.3
         builder.record(name, table_events::repair_needed{});

@@ -42,6 +42,7 @@ public:
       builder_.record(name_, table_events::invalidated{});
     if (binding_.receives && state().receiving == receiving_phase::none)
       builder_.require_load();
+    // Only a mirror that the account may no longer read has no fields here.
     if (binding_.fields.empty()) return;
     set_rules();
     out_.tables.push_back(std::move(binding_));
@@ -67,8 +68,10 @@ private:
                                builder_.input.now_ms, binding_.settings.sends()});
   }
 
-  /// R2.9. The inbox needs only keys and names of fields, so it can hold the changes of a table
-  /// that has followed the chain until now. Any other catches up afterwards (R1.5).
+  /// R2.9: blocks the table. If it has followed the chain until now, it goes on receiving: its
+  /// changes wait in the inbox, which needs only keys and names of fields. A mirror, a table
+  /// with a mapping, and one that is still being loaded miss the changes instead. They are
+  /// loaded or catch up afterwards (R1.5).
   void block(problem failure) {
     const auto& table = binding_.settings;
     binding_.receives = binding_.receives && !table.is_mirror() && table.map.empty()
@@ -344,6 +347,8 @@ private:
     const bool exists = !binding_.table.columns.empty();
     if (binding_.declared == nullptr) return unreadable();
     if (auto failure = check_rights()) return failure;
+    // We create a missing table only if the chain can fill it, and the file lists its columns.
+    // A table that was loaded before is not created again.
     if (!exists && (!binding_.receives || binding_.settings.columns.empty() || was_loaded()))
       return problem{missing_table, advice::no_local_table,
                      builder_.file.kafka
@@ -425,6 +430,9 @@ private:
       return problem{foreign_table, advice::name_changed_meaning,
                      "this name meant " + recorded_name + ", and now means "
                          + table.sql_name.text() + "; rename one of them"};
+    // `plan_grants` puts a missing right into plan::grants, which stops the whole database.
+    // That suits a table that is new, or that now begins to receive. But a table that was
+    // running has lost its right, and this blocks only that table.
     if (const auto& grant = binding_.is_written() ? table.write_grant : table.read_grant;
         !grant.empty() && was_loaded() && (!binding_.receives || state().receives_from)) {
       out_.later_grants.insert(grant);
@@ -467,6 +475,7 @@ private:
     const auto cause =
         why_columns_are_doubted(binding_.settings, binding_.table, *binding_.declared, state());
     if (cause.empty()) return {};
+    // SQLite has no ids of columns either, but its triggers follow a column that is renamed.
     const bool is_by_name = builder_.file.kafka
                             || (sql_.traits.product != database::product::sqlite
                                 && !has_recorded_ids(binding_.table, state().catalog()));
@@ -499,6 +508,8 @@ private:
     }
     std::ranges::sort(added.fields, {}, &field_binding::field);
     if (!table.columns.empty()) {
+      // The table exists. `table` gets each new column at once, so that `bind_columns` finds
+      // it.
       for (const auto& shared : added.fields)
         out_.set_up.push_back(
             {set_up_step::kind::alter_table,
@@ -506,6 +517,8 @@ private:
              {add_column(sql_, table, table.columns.emplace_back(shared.column))}});
       return {};
     }
+    // The state changes first within the step. MySQL commits a CREATE TABLE at once, so a crash
+    // after it would otherwise leave a table that is not known as one that we have created.
     auto all = builder_.change_table(name_, table_events::created{});
     if (!table.missing_schema.empty())
       append(all, sql_.script("create_schema", {{"schema", table.missing_schema}}));
@@ -524,6 +537,8 @@ private:
     const bool is_contested = binding_.settings.sends()
                               && covered_in_part(declared.storers, builder_.account.actor())
                               && has_other_writers(declared, node);
+    // The default range has all keys. `agreed` is empty only if this database needs a range of
+    // its own, and the contract has none for it.
     const auto agreed = is_contested && !declared.sql.serial.empty()
                             ? range_of(*binding_.contract, node)
                             : serial_range();
@@ -546,6 +561,7 @@ private:
       if (is_contested && agreed->step == 1 && binding_.receives && column.is_key)
         note("other organisations can generate the same keys, which would be conflicts; "
              "see serial_keys in CONTRACTS.md");
+      // If no keys arrive and all keys are ours, we never have to change the generator.
       if (!binding_.receives && agreed->step == 1) continue;
       if (auto failure = plan_generator(column, *agreed)) return failure;
     }

@@ -49,14 +49,16 @@ std::string trino_type(const std::string& type) {
   return type == "float" ? "real" : type;
 }
 
-/// Engines ignore the case of names. No field begins with an underscore.
+/// A field must not have the name of the partition column, in any case of its letters, because
+/// engines ignore that. Such a field gets a leading underscore, which no other field has.
 std::string file_column_name(const contracts::table& declared, const contracts::field& field) {
   return equals_ignoring_case(field.name, partition_column)
              ? "_" + usable_name(field.name, declared.fields)
              : usable_name(field.name, declared.fields);
 }
 
-/// The rows for which a list gives its right. Entries for other accounts do not change it.
+/// Describes the rows for which a list of grantees gives its right to this account. Entries for
+/// other accounts do not change the text.
 std::string granted_rows(const std::vector<contracts::grantee>& list,
                          const contracts::actor& account) {
   if (covered(list, account)) return "all";
@@ -152,7 +154,8 @@ std::map<std::string, std::string> declarations_of(const std::vector<file_column
   trino += "  " + partition_column + " date\n) with (format = 'JSON', partitioned_by = array['"
            + partition_column + "'], external_location = "
            + sql_text(is_bucket ? folder : "file://" + folder) + ");\n";
-  // DuckDB refuses a pattern that matches no file. The other engines skip names with "_".
+  // DuckDB refuses a pattern that matches no file, so each table gets one empty data file. The
+  // other engines skip it, because its name begins with "_".
   const std::string empty_gzip("\x1F\x8B\x08\0\0\0\0\0\0\x03\x03\0\0\0\0\0\0\0\0\0", 20);
   return {{"_spark.sql", spark},
           {"_trino.sql", trino},

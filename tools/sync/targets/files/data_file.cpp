@@ -9,6 +9,7 @@ namespace tallymesh::tally::sync::files {
 
 namespace {
 
+// For zlib, 16 more window bits mean the format gzip.
 constexpr int gzip_window_bits = 16 + MAX_WBITS, gzip_level = 3, gzip_memory_level = 8;
 constexpr std::size_t day_bytes = 10;
 
@@ -47,7 +48,9 @@ void write_key(text::json_out& out, const table_schema& schema, const json::arra
     write_value(out.key(schema.columns[i].name), *schema.fields[i], plain_text(key[i]));
 }
 
-/// Nothing if it cannot be decrypted, or is of an earlier version and does not fit the column.
+/// The text of a value for its column. Nothing if the value cannot be decrypted, which the node
+/// shows by an object in its place. Also nothing if it is of an earlier version, and does not
+/// fit the column.
 std::optional<std::string> column_text(const contracts::field& field, const file_column& column,
                                        const json::value& content, bool is_earlier_form) {
   if (content.is_object()) return std::nullopt;
@@ -97,6 +100,7 @@ std::string data_file_name(std::string_view day, event_place first) {
 std::optional<data_file> parse_data_file_name(std::string_view name) {
   data_file file{std::string(name.substr(name.find('=') + 1, day_bytes)),
                  event_place::from_id(name.substr(name.find('/') + 1))};
+  // The parts were taken without any check. The name is valid if they give the same name again.
   if (data_file_name(file.day, file.first) != name) return std::nullopt;
   return file;
 }
@@ -123,6 +127,7 @@ std::string line_of(const table_schema& schema, const chain_event& change) {
   out.field("_operation", change.operation)
       .field("_identity", change.identity)
       .field("_change", kind_of(change));
+  // The line of a delete has the last values of the row, unless they are erased.
   if (!change.after.json.is_null())
     write_values(out, schema, change.after.json, change.after_form.has_value());
   else if (!change.erased.value_or(false))
@@ -147,11 +152,12 @@ struct change_line {
   }
 };
 
-/// Takes the first one. Errors: damaged.
+/// Removes the first line from `lines`, and returns it. Errors: damaged.
 result<change_line> take_line(std::string_view& lines) {
   // No value contains these, because JSON escapes the quotes in a string.
   constexpr std::string_view height_key = R"(,"_height":)", number_key = R"(,"_number":)",
                              change_key = R"(,"_change":)";
+  // Without a line end, the sum wraps to 0, and the empty line is reported as damaged.
   const auto line = lines.substr(0, lines.find('\n') + 1);
   lines.remove_prefix(line.size());
   const auto height_at = line.find(height_key), number_at = line.find(number_key, height_at),
@@ -189,6 +195,7 @@ result<std::string> without_erased(std::string_view lines, const erasures& erase
     if (orders == erased.end() || std::ranges::none_of(orders->second, covers_line))
       rewritten += line.text;
     else
+      // `metadata` ends with the name "_change", so this sets that member and drops all values.
       rewritten.append(line.metadata).append("\"erased\"}\n");
   }
   return rewritten;

@@ -161,7 +161,9 @@ private:
     return copy_->confirm_through(chain_, misses_erasures ? 0 : lowest_height());
   }
 
-  /// One page for each table, so a table that is written again does not hold up the others.
+  /// Reads one page of events for each table, so that a table which is written again does not
+  /// hold up the others. The tables are sorted by their cursors, and neighbours share a
+  /// request.
   result<void> read_pages() {
     TALLYMESH_CHECK(store_.keep_alive());
     if (readable_.empty()) poll_until(report_interval, 50ms, options_.is_stopping);
@@ -185,11 +187,14 @@ private:
   result<void> read_page(writer_span writers, std::chrono::milliseconds wait) {
     const auto delivered =
         feed_.deliver(std::vector<target*>(writers.begin(), writers.end()), wait);
+    // The cause can be a right that the account has lost. Then the error must be expired.
     if (!delivered) TALLYMESH_CHECK(check_rules());
     chain_.node.read_after(writers.front()->height());
     return delivered;
   }
 
+  /// Commits the writers with the largest buffers early, until all buffers together are small
+  /// enough.
   result<void> limit_buffers() {
     for (;;) {
       std::size_t total_bytes = 0;

@@ -58,6 +58,9 @@ result<void> leased_store::lock_locally(const std::string& path) {
     if (cause == std::errc::operation_would_block) return other_writer();
     return make_error(errc::storage, "cannot lock " + path + ": " + cause.message());
   }
+  // The owner of the lease is the locked file: this boot of the machine, the device and the
+  // inode. Whoever gets the same lock later knows that its former holder has ended, and need
+  // not wait for the lease. Without an id of the boot, the owner is unique to this process.
   if (!(std::ifstream("/proc/sys/kernel/random/boot_id") >> owner_))
     owner_ = client::new_operation_id();
   owner_ += " " + std::to_string(status.st_dev) + " " + std::to_string(status.st_ino);
@@ -68,9 +71,11 @@ result<void> leased_store::acquire(const settings& file) {
   const bool is_bucket = file.files->location.is_bucket();
   url_ = file.files->location.url;
   TALLYMESH_TRY(store_, open_store(file));
-  // In a directory that exists, `prepare` would remove the temporary file of another writer.
+  // `prepare` must create a missing directory before we can lock it. But in one that exists, it
+  // would remove the temporary file of another writer, so there it runs only after the checks.
   const bool prepares_first = is_bucket || ::access(url_.c_str(), F_OK) != 0;
   if (prepares_first) TALLYMESH_CHECK(store_->prepare());
+  // A bucket has no local directory to lock, so we lock the file with its settings.
   TALLYMESH_CHECK(lock_locally(is_bucket ? file.path : url_));
   TALLYMESH_TRY(const auto stored, read_lease(*store_));
   if (stored.owner != owner_ && stored.expires_ms > wall_clock_ms())

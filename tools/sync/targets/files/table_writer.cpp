@@ -58,6 +58,8 @@ result<manifest> table_writer::rewound(manifest stored, const client::session& s
   const auto lines_in = [](std::string_view lines) {
     return static_cast<std::uint64_t>(std::ranges::count(lines, '\n'));
   };
+  // A file is named after its first change, so the file before `first_lost` can end with lost
+  // changes too.
   const auto first_lost = files_.lower_bound(end);
   for (auto file = first_lost == files_.begin() ? first_lost : std::prev(first_lost);
        file != files_.end(); ++file) {
@@ -106,6 +108,9 @@ result<std::string> table_writer::open(const client::session& session,
     if (name.starts_with(folder))
       if (const auto file = parse_data_file_name(name.substr(folder.size())))
         files_[file->first] = file->day;
+  // The name of a lost file has the number of its recovery, counted from 1. We need the lowest
+  // height that this recovery or a later one has kept. If that is unknown, 0 lets every erasure
+  // reach the file.
   for (const auto& path : lost_files_among(names, table_)) {
     const auto number = number_in(path.substr(path.find('-', folder.size()) + 1));
     const auto lowest = unseen_recovery(session, std::max<std::uint64_t>(number, 1) - 1);
@@ -120,6 +125,8 @@ result<std::string> table_writer::open(const client::session& session,
     }
   }
   const auto reason = stored ? reason_to_reload(*stored) : "";
+  // Otherwise `next_` stays at the first block and counts no files, so the loop below removes
+  // all.
   if (stored && reason.empty()) next_ = *stored;
   next_.recoveries = session.recoveries.size();
   next_.chain = session.chain;
@@ -227,6 +234,7 @@ result<std::string> table_writer::read_lines(const std::string& path) {
 }
 
 result<void> table_writer::write_lines(event_place file, std::string_view lines) {
+  // The erasures are carried out here, so `erase_in_files` need not read this file again.
   files_to_erase_in_.erase(file);
   if (erased_.empty()) return store_.put(path_of(file), gzip(lines));
   TALLYMESH_TRY(const auto purged, without_erased(lines, erased_));
@@ -307,6 +315,8 @@ result<void> table_writer::commit() {
   TALLYMESH_INVARIANT(unlocated_.empty());
   buffered_bytes_ = 0;
   TALLYMESH_CHECK(erase_in_lost_files());
+  // If a data file is damaged, only the chain can restore its changes. So that error resets the
+  // manifest, and the table is written again.
   auto written = append_changes();
   if (written) written = erase_in_files();
   if (written) return write_manifest(next_);

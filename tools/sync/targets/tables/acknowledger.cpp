@@ -18,7 +18,8 @@ constexpr std::chrono::seconds min_pass_pause{1}, max_pass_pause{30};
 
 result<void> acknowledger::advance(heights applied) {
   const auto started = clock::now();
-  // Deliveries that stay open must not take much of the time.
+  // Begin a new pass over the deliveries that were left open. They must not take much of the
+  // applier's time, so the pause is at least ten times as long as the last pass (D1).
   if (first_left_ && finished_at_
       && started >= pass_end_ + std::max(retry_pause_, 10 * pass_time_)) {
     after_ = *first_left_ - 1;
@@ -57,10 +58,14 @@ result<bool> acknowledger::handle_page(heights applied) {
   auto reached = page.next;
   for (const auto& delivery : page.deliveries) {
     const auto* binding = plan_.receiver_of(delivery.table);
+    // We can never acknowledge these: we do not receive the table, cannot find a row without a
+    // key, or lack the scope. So they cause no further pass.
     if (binding == nullptr || binding->rules.is_keyless
         || !binding->account.require(contracts::permission::write, binding->contract->name))
       continue;
     const auto height = binding->settings.is_mirror() ? applied.of_mirrors : applied.of_others;
+    // The database has not applied this block yet, and later deliveries are no older. So we
+    // stop here, and begin with this delivery next time.
     if (std::cmp_greater(delivery.height, height)) { // the later ones are no older
       reached = delivery.number - 1;
       break;
@@ -97,7 +102,9 @@ result<acknowledger::finding> acknowledger::examine(const table_binding& binding
   TALLYMESH_TRY(const auto last, last_change_of(chain_.node, declared, *key, height));
   using enum chain_row::presence;
   if (last.state == retired) return compare_row(binding, *key, last.row);
-  // If a constant outside the key selects the rows, a removed one may have been another's.
+  // The chain has no such row, so the database must lack it too. But that proves something only
+  // if the chain has removed the row. If a constant outside the key selects our rows, we cannot
+  // tell whether the removed row was one of them.
   if ((last.state != deleted && last.state != erased) || last.is_erased_later
       || !binding.has_constants(*key_parts, /*only_key=*/false))
     return finding{};

@@ -84,8 +84,8 @@ bool applier_driver::is_local(const table_binding* binding) {
   return binding != nullptr && binding->receives && !binding->settings.is_mirror();
 }
 
-/// A retired row has the fields of the version in which it retired. Values that no longer fit
-/// are left out.
+/// Reads a retired row, which has the fields of the version in which it retired. Values that no
+/// longer fit are left out.
 value_map applier_driver::fitting_values(const contracts::table& declared,
                                          const json::value& row) {
   if (auto whole = typed_row(declared, row)) return std::move(*whole);
@@ -101,6 +101,8 @@ bool applier_driver::is_mirror(const std::string& table) const {
 }
 
 std::set<std::string> applier_driver::tables() const {
+  // Besides the tables that receive, we need the ends of large transactions (R2.7). The
+  // accounts and the tiers show when our rights change; see `check_for_new_rights`.
   std::set<std::string> names{accounts_table, transaction_ends_table};
   names.insert(tier_tables.begin(), tier_tables.end());
   for (const auto* tables : {&plan_.tables, &plan_.blocked})
@@ -124,7 +126,8 @@ result<void> applier_driver::advance(std::chrono::milliseconds wait) {
   replica_.take_lost_time();
   TALLYMESH_TRY(const auto written, retry_inbox(!retries_all));
   const auto spent = clock::now() - started - replica_.take_lost_time();
-  // A long inbox must not take much of the time, unless it shrinks.
+  // If nothing could be written, we pause ten times as long as the attempt took. So a long
+  // inbox that is stuck leaves most of the time to new blocks.
   const auto pause = written > 0 ? clock::duration() : 10 * spent;
   next_waiting_ = clock::now() + 100ms;
   // A decision of a person sets the status `waiting`, and should take effect soon. So the long
@@ -176,8 +179,9 @@ result<void> applier_driver::take(std::span<const chain_event> events, const fee
 }
 
 /// The applier needs several times the memory of its events, and one block can have very many.
-/// So it gets them in slices of whole operations, within one transaction. Not so if one is our
-/// own, because the applier must see it together with the earlier changes of its rows (E3).
+/// So it gets them in slices of whole operations, within one transaction. If one of the
+/// operations is our own, it gets all events at once, because it must see that operation
+/// together with the earlier changes of its rows (E3).
 result<void> applier_driver::apply_events(std::span<const chain_event> events,
                                           batch_settings settings) {
   constexpr std::size_t slice_events = 1000;
@@ -224,6 +228,8 @@ result<bool> applier_driver::write_only_mirrors(std::span<const chain_event> eve
   std::map<row_key, mirrored_row> newest;
   for (auto& change : std::exchange(changes, {})) {
     if (change.kind != row_kind::mirrored) continue;
+    // The last change of a row has its values, but the first one tells whether the mirror lacks
+    // it.
     const auto [row, is_first] = newest.try_emplace(std::move(change.key));
     row->second = {.values = std::move(change.values),
                    .exists = !change.is_delete(),
@@ -232,6 +238,7 @@ result<bool> applier_driver::write_only_mirrors(std::span<const chain_event> eve
   const auto written = [&]() -> result<bool> {
     TALLYMESH_CHECK(replica_.begin_batch());
     TALLYMESH_TRY(const auto rejected, write_mirrors(replica_, plan_, std::move(newest)));
+    // Only the applier can hold a rejected row with its transaction, so it repeats the batch.
     if (!rejected.empty()) return false;
     TALLYMESH_CHECK(take_back_side_effects());
     uncommitted_deletes_ = deletes_;
@@ -252,6 +259,7 @@ result<void> applier_driver::check_for_new_rights(std::span<const chain_event> e
       own_party{chain_.self.home};
   bool has_changed = false;
   for (const auto& event : events) {
+    // Such an event was checked before, or the last load has seen its effect.
     if (event.height() <= mirror_height_) continue;
     const bool is_party =
         std::ranges::count(tier_tables, event.table) > 0 && event.key.json == own_party;
@@ -315,6 +323,8 @@ applier_driver::own_operations(std::span<const chain_event> events) {
         && event.author == chain_.self.account)
       heights[event.operation] = event.height();
   if (heights.empty()) return operations;
+  // We also ask about the earlier operations, so that those which have got their outcome leave
+  // `in_flight_`. `insert` keeps the heights that were just found.
   heights.insert(in_flight_.begin(), in_flight_.end());
   std::vector<std::string> candidates;
   for (const auto& [id, height] : heights)
@@ -343,6 +353,8 @@ applier_driver::changes_in(std::span<const chain_event> events,
                            const own_operation_map& local_operations) const {
   std::vector<row_change> changes;
   for (const auto& event : events) {
+    // Mirrors and the application's tables can be at different heights, and each skips the
+    // events that it has had.
     if (is_mirror(event.table)) add_mirrored(changes, event);
     if (event.height() <= local_height_) continue;
     if (auto end = end_in(event)) changes.push_back(std::move(*end));
@@ -362,7 +374,9 @@ applier_driver::changes_in(std::span<const chain_event> events,
       // partner.
       change->is_own = !own->second.is_overwrite || change->is_new || change->is_delete();
     }
-    // R2.8: a person has already confirmed what a reversal removes.
+    // R2.8: if a part has an operation id of this database, but carries no captured changes, it
+    // takes back a discarded transaction. A person has confirmed that discard, so its deletes
+    // do not pause again.
     if (event.part_of && event.author == chain_.self.account
         && change->action == change_action::remove && !change->is_own
         && created_ms_of(event.operation, binding->instance))
@@ -466,6 +480,7 @@ std::optional<row_change> applier_driver::inbox_change_in(const text_row& row) c
   change.has_left = row.is_true("has_left");
   change.was_deleted = row.is_true("was_deleted");
   change.deleted_by = row["deleted_by"];
+  // The inbox has no values, so those of an upsert must be fetched.
   if (change.action == change_action::upsert) change.action = change_action::refresh;
   const auto& binding = *plan_.follower_of(change.key.table);
   change.fields = present_names(*binding.declared, words_in(row["fields"]));
@@ -482,6 +497,8 @@ applier_driver::answer applier_driver::carry_out(const applying::read_inbox& req
   applying::inbox_read inbox;
   for (const auto& [table, count] : request.counted)
     if (const auto* binding = plan_.follower_of(table); is_local(binding)) {
+      // In a nested batch, a count that meets a lock could end the caller's transaction, so we
+      // ask first. Otherwise no transaction is open yet, and the count fails as overloaded.
       TALLYMESH_TRY(const bool is_locked,
                     batch_.is_nested ? replica_.is_locked(*binding) : binding->is_blocked);
       const auto size =
@@ -496,6 +513,8 @@ applier_driver::answer applier_driver::carry_out(const applying::read_inbox& req
     }
   TALLYMESH_TRY(const bool has_rows, local_.exists("has_inbox_rows"));
   if (!has_rows) return inbox;
+  // R6.3: `unfollowed` has the keys that a row has moved from or to, and whose other key we
+  // have not looked up yet. `by_number` keeps each row of the inbox once, in ascending order.
   std::set<row_key> unfollowed;
   std::map<std::uint64_t, row_change> by_number;
   const auto add = [&](const result<std::vector<text_row>>& rows) -> result<void> {
@@ -544,6 +563,7 @@ applier_driver::answer applier_driver::carry_out(const applying::fetch_rows& req
   for (const auto& row : request.rows) {
     if (fetched.rows.contains(row.key)) continue;
     TALLYMESH_TRY(fetched.rows[row.key], fetch_row(row));
+    // See rows_fetched::inserted_again.
     if (fetched.rows[row.key].state == chain_row::presence::erased) {
       TALLYMESH_TRY(const bool is_inserted,
                     local_.exists("has_discarded_insert",
@@ -643,6 +663,7 @@ result<chain_row> applier_driver::fetch_row(const applying::fetch_rows::request&
 }
 
 applier_driver::answer applier_driver::carry_out(const applying::lock_rows& request) {
+  // The applier asks again after it has met a locked row. Give the application time to commit.
   if (batch_.was_locked) std::this_thread::sleep_for(lock_pause);
   const bool has_no_lock = !batch_.is_in_transaction && !batch_.is_nested;
   TALLYMESH_CHECK(begin_batch());
@@ -652,6 +673,8 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
     TALLYMESH_CHECK(wait_for_row(replica_, plan_, std::exchange(busy_row_, {})));
   applying::rows_locked reply;
   if (request.keys.empty()) return reply;
+  // All rows of a locked table count as locked, and are not read. The keys are sorted by table,
+  // so each table is asked once.
   auto lockable = request;
   for (auto key = request.keys.begin(); key != request.keys.end();) {
     const auto& table = key->table;
@@ -670,6 +693,8 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
   batch_.was_locked = false;
   for (auto& [key, row] : reply.rows) {
     if (unsent.contains(key)) row.unsent = unsent.at(key);
+    // A blocked table reports its rows as locked too, but waiting would not help there.
+    // `receiver_of` finds no blocked table.
     if (row.state == applying::local_row::presence::locked
         && plan_.receiver_of(key.table) != nullptr) {
       batch_.was_locked = true;
@@ -718,6 +743,9 @@ result<void> applier_driver::add_unsent_entries(std::map<row_key, applying::loca
         const bool is_pending =
             stored.status == entry_status::pending || stored.status == entry_status::loading;
         // See `in_flight_`: the height 0 marks an operation that was sent before our start.
+        // While its entry is pending, we cannot tell whether the chain has it. Once the entry
+        // has its outcome, the query returns it only if the chain lacked it at the height of
+        // the batch.
         const bool is_height_unknown = may_be_executed && sent->second == 0;
         if (stored.status == entry_status::discarded || stored.change.is_in_doubt
             || stored.change.is_reversal || stored.reason == "outcome_unknown"
@@ -738,6 +766,8 @@ result<void> applier_driver::add_unsent_entries(std::map<row_key, applying::loca
 }
 
 applier_driver::answer applier_driver::carry_out(applying::write_rows& request) {
+  // The applier writes a row of a mirror only by an insert, which also replaces a present row.
+  // Any other action removes the row.
   std::map<row_key, mirrored_row> mirrored;
   for (auto& write : request.writes)
     if (is_mirror(write.key.table))

@@ -28,6 +28,7 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   if (!key || !binding.has_constants(*key_parts, /*only_key=*/true) || binding.is_logged(*key)
       || is_left_to_eraser(event))
     return std::nullopt;
+  // R7.5: a table without a key takes only inserts.
   if (binding.rules.is_keyless && (!before.is_null() || after.is_null() || event.anonymises))
     return std::nullopt;
   row_change change{.key = *key,
@@ -37,7 +38,8 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   if (!before.is_null() || is_delete || event.anonymises) change.identity = event.identity;
   if (event.new_key) change.new_key = key_of(binding, event.new_key->json).value_or(row_key());
   change.ends_rekey = event.old_key.has_value();
-  // R6.3: an anonymised row stays, so its rekey counts although it has lost its values.
+  // R6.3: a rekey is a delete and a store, and a later erasure can have removed the values of
+  // both events. If the row was only anonymised, it still exists, so it must move all the same.
   const auto& other_key = is_delete ? event.new_key : event.old_key;
   if (event.erased && after.is_null() && other_key && receives_key(binding, other_key->json)) {
     if (is_delete) change.action = change_action::remove;
@@ -45,6 +47,7 @@ std::optional<row_change> local_change_in(const table_binding& binding,
     change.is_new = !is_delete;
     return change;
   }
+  // R1.2: a delete stays an ordinary one, even if a later erasure has removed its values.
   if (event.removes_row() || (is_delete && event.erased)) {
     change.action = is_delete && event.erased ? change_action::remove : change_action::erase;
     change.fields = binding.shared_fields();
@@ -129,6 +132,8 @@ void append_change(std::vector<row_change>& changes, row_change change,
   if (event.transaction) change.transaction += " " + std::to_string(*event.transaction);
   // R2.6: each row of an independent set, such as a load, counts as a transaction.
   if (event.independent && !event.part_of) change.transaction += " " + event.id;
+  // All changes of a part need only one tie, so it is added only before the first. An erasure
+  // gets no tie, so the change after one may still lack it.
   if (is_part
       && (changes.empty() || changes.back().transaction != change.transaction
           || changes.back().action == change_action::erase))
@@ -145,6 +150,8 @@ void take_back_erased_delete(std::vector<row_change>& changes, const table_bindi
   // An identity begins with the height at which its row was created. A new row takes no delete
   // back.
   if (store.identity.empty() || number_in(store.identity) == store.height()) return;
+  // Look for the last change of this key in the same operation. `append_change` can have added
+  // a suffix to the name of its transaction.
   for (auto change = changes.rbegin();
        change != changes.rend() && change->transaction.starts_with(operation); ++change) {
     if (change->key != key) continue;
@@ -154,7 +161,8 @@ void take_back_erased_delete(std::vector<row_change>& changes, const table_bindi
   }
 }
 
-/// The author can also be a node, after the deadline.
+/// The owner of the transaction is read from the row. The author of the event would not do,
+/// because a node ends a transaction that has missed its deadline.
 std::optional<row_change> end_in(const chain_event& event) {
   if (event.table != transaction_ends_table || event.kind != "change") return std::nullopt;
   const auto& row = event.after.json;

@@ -28,6 +28,7 @@ public:
     if (binding_.receives || !binding_.sends_by_log)
       TALLYMESH_CHECK(read_chain(out_.height, /*are_logged=*/false));
     TALLYMESH_CHECK(skip_retired());
+    // `compare_row` has taken out each row that the chain has, so the rest is only here.
     for (const auto& [hex, content] : rows_here_.rest()) {
       const row_key key{binding_.settings.chain, hex};
       out_.differences.push_back(
@@ -36,6 +37,7 @@ public:
     if (options_.log != nullptr) TALLYMESH_CHECK(skip_unsent());
     TALLYMESH_CHECK(skip_open_erasures(erasures));
     std::ranges::stable_sort(out_.differences, {}, &difference::key);
+    // The outbox and the inbox have given us the keys of all tables.
     std::erase_if(skipped_,
                   [&](const row_key& key) { return key.table != binding_.settings.chain; });
     out_.skipped = std::move(skipped_);
@@ -120,6 +122,8 @@ private:
       if (keys.contains(found.key)) with_values.insert(found.key);
       return keys.contains(found.key);
     });
+    // R4.9: the row of an order can have got another key. Only if no row differs or was skipped
+    // do we know that it has not survived under such a key.
     for (const auto& row : earlier)
       if (out_.differences.empty() && skipped_.empty() && row.height <= head_
           && !row.key.hex.empty() && !with_values.contains(row.local_key))
@@ -243,6 +247,7 @@ private:
     const bool is_ours = is_of_this_account(row);
     const auto local = rows_here_.take(key);
     const auto content = content_of(binding_, row);
+    // A table that only sends does not get the rows of other accounts, so it may lack those.
     if (local && is_same_content(*local, content)) {
       ++out_.equal;
     } else if (local || binding_.receives || is_ours) {

@@ -16,6 +16,7 @@ result<sent_rows> read_sent_rows(const table_binding& binding, local_database& l
         local.each_row("read_rows", binding.arguments(sql), [&](database::session::row row) {
           rows.counts.add(binding.read(sql.restored(row["row_json"].value_or(""))).values);
         }));
+    // The table has these rows, but the chain did not have them at this height.
     TALLYMESH_CHECK(each_unsent_insert(local, binding, rows.height, [&](const entry& change) {
       rows.counts.take(change.after->values);
       rows.open.insert(change.key);
@@ -61,7 +62,8 @@ result<void> match_initial_loads(const plan& planned, local_database& local,
   for (const auto& binding : planned.tables) {
     const auto& table = state.table(binding.settings.local);
     if (table.sending != sending_phase::matching) continue;
-    // Later rows arrive as changes. It can have received long before it began to send.
+    // The rows that the chain gets above this height arrive as changes, so they must not be
+    // matched. A table that has received for some time has all rows up to the applier's height.
     const auto height = table.receives_from
                             ? std::max(*table.receives_from, state.local_height.value_or(0))
                             : planned.height;

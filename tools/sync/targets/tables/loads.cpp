@@ -20,7 +20,8 @@ using namespace std::chrono_literals;
 
 error load_stopped() { return make_error(errc::expired, "the load was stopped"); }
 
-/// Of the tables that are in tally_history.
+/// A digest of the load versions of the tables that keep a history. If it changes,
+/// tally_history is filled anew. Empty if no table keeps one.
 std::string history_version(const plan& planned) {
   std::string versions;
   for (const auto& binding : planned.tables)
@@ -49,6 +50,8 @@ result<void> applier_driver::start(const progress_report& report) {
   position_ = loaded_.position;
   chain_.node.read_after(mirror_height_);
   if (!plan_.reads_log()) {
+    // E3: the chain may have executed these operations before our start. The height 0 says that
+    // we do not know; see `in_flight_`.
     TALLYMESH_TRY(const auto sent, local_.select("operations_in_flight"));
     for (const auto& row : sent)
       in_flight_[row["operation_id"]] = 0;
@@ -62,6 +65,9 @@ result<void> applier_driver::load(const sync_state& state, const progress_report
   TALLYMESH_TRY(const auto snapshot_height, head_height(chain_.node, /*is_latest=*/true));
   TALLYMESH_CHECK(local_.set_state({{state_key::loaded_for, ""}}));
   mirror_height_ = state.height;
+  // The application's tables share one cursor, which must not pass an event that one of them
+  // still needs. A table needs those above the old cursor, but none from before it began to
+  // receive.
   auto local_height = snapshot_height;
   for (const auto* tables : {&plan_.tables, &plan_.blocked})
     for (const auto& binding : *tables)
@@ -104,6 +110,8 @@ result<void> applier_driver::load_mirrors(const sync_state& state,
                                           std::uint64_t snapshot_height,
                                           bool reads_blocks_again,
                                           const progress_report& count) {
+  // The tables whose rows may stay in the inbox. A mirror that is filled anew gets all its rows
+  // from the snapshot, so it is taken out.
   auto waiting_tables = plan_.receivers;
   std::set<const table_binding*> new_mirrors, kept_mirrors;
   for (const auto& binding : plan_.tables) {
@@ -119,6 +127,7 @@ result<void> applier_driver::load_mirrors(const sync_state& state,
   for (const auto& step : plan_.with_load) {
     TALLYMESH_CHECK(local_.run_all(step.sql));
   }
+  // In MariaDB and MySQL, the steps above can have ended the transaction.
   if (local_.sql().traits.commits_definitions) {
     TALLYMESH_CHECK(replica_.begin());
   }
@@ -219,13 +228,16 @@ result<void> applier_driver::load_local_tables(const sync_state& state,
     if (!count(0)) return load_stopped();
   }
   tables = parents_first(tables);
-  // Triggers of other tables may insert into these, and would fail if the rows were there.
+  // A trigger of the application may insert a row into another shared table, and would fail if
+  // we had inserted that row first. So the tables with triggers go first. The tables that
+  // others refer to go with them, because parents must stay before their children.
   std::stable_partition(tables.begin(), tables.end(), [](const table_binding* binding) {
     return binding->fires_triggers || !binding->identities.empty();
   });
   for (const auto* binding : tables) {
     const bool may_have_missed = state.table(binding->settings.local).missed_since.has_value();
-    // R7.5: a local row that differs can be the one that is missing.
+    // R7.5: in a table without a key, a local row that the chain lacks can be a changed form of
+    // the row that seems to be missing. To insert that one would duplicate it.
     bool could_duplicate = false;
     if (may_have_missed && binding->rules.is_keyless) {
       TALLYMESH_TRY(const auto compared,
@@ -267,6 +279,9 @@ result<void> applier_driver::insert_missing_rows(const table_binding& binding,
     for (const auto& stored : part) {
       TALLYMESH_TRY(const auto row, decode<value_map>(stored.row));
       row_key name{binding.settings.chain, to_hex(stored.key)};
+      // Skip the rows that the mapping does not select, and those that we send from the log
+      // (L9). Without a key, the applier cannot see that a row exists. So we also skip those
+      // that are on their way, and one for each equal local row (R7.5).
       if (!binding.has_constants(row, /*only_key=*/false) || binding.is_logged(name)
           || (binding.rules.is_keyless
               && (local.open.contains(name) || local.counts.take(row))))
@@ -279,6 +294,7 @@ result<void> applier_driver::insert_missing_rows(const table_binding& binding,
            .identities = ids_of(binding.identities, row),
            .anonymised = {stored.anonymised.begin(), stored.anonymised.end()}});
     }
+    // The error overloaded is temporary, as after a lock, so the same rows are tried again.
     for (;;) {
       const auto done = apply(batch, at_cursor());
       if (!done && done.error().code != errc::overloaded) return done.error();

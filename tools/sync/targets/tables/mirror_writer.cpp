@@ -56,6 +56,8 @@ result<void> store_mirrored(replica& transaction, const table_binding& binding,
   if (!failure) return {};
   TALLYMESH_TRY(const bool is_locked,
                 failure->is_locked() ? transaction.is_locked(binding) : false);
+  // If the whole table is locked, each half would fail too. The halves are written as upserts,
+  // because the cause can be that the table has one of the new rows after all.
   if (const auto half = rows.size() / 2; half > 0 && !is_locked) {
     TALLYMESH_CHECK(store_mirrored(transaction, binding, rows.first(half), cells.first(half),
                                    /*are_new=*/false, rejected));
@@ -88,6 +90,7 @@ result<void> remove_mirrored(replica& transaction, const table_binding& binding,
     TALLYMESH_CHECK(remove_mirrored(transaction, binding, rows.first(half), rejected));
     return remove_mirrored(transaction, binding, rows.subspan(half), rejected);
   }
+  // One key is left. If it does not fit its columns, there is no row to delete.
   TALLYMESH_TRY(const bool fits,
                 local.can_evaluate(binding.table.sql_name,
                                    binding.key_condition(local.sql(), rows.front()->values)));
@@ -118,7 +121,8 @@ result<rejected_rows> write_mirror(replica& transaction, const table_binding& bi
       line.push_back(cell_for(*shared, row.values));
   }
   TALLYMESH_CHECK(remove_mirrored(transaction, binding, deleted, rejected));
-  // If the table has one of them after all, both halves are written as upserts.
+  // Many new rows are bulk loaded, which is faster than upserts. If the table has one of them
+  // after all, that fails, and `store_mirrored` falls back on upserts.
   constexpr std::size_t min_copied_rows = 20;
   const bool are_new =
       stored.size() >= min_copied_rows && std::ranges::all_of(stored, &mirrored_row::is_new);
@@ -186,9 +190,12 @@ result<void> write_history(local_database& local, const plan& planned,
     const auto row_id =
         hash(digest_kind::record, as_bytes(binding->settings.chain + key)).hex().substr(0, 32);
     if (event.kind == "erase") {
+      // The earlier changes of the row can be among `rows`, and the erasure must reach them
+      // too.
       TALLYMESH_CHECK(flush());
       const auto& scope = event.scope;
       auto spared = scope.spared;
+      // SQL allows no empty list, and no row has the empty identity.
       spared.insert("");
       TALLYMESH_CHECK(
           local.execute("erase_from_history",

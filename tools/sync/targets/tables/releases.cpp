@@ -82,6 +82,8 @@ result<std::size_t> applier_driver::retry_inbox(bool only_waiting) {
   };
   const auto alone =
       sql.fill("is_tried_alone") + (only_waiting ? " and " + sql.fill("is_waiting") : "");
+  // Each page first sends the one before it. So the last page is still open afterwards, and the
+  // small groups can join its batch.
   const auto add_page = [&](std::set<row_key> keys) -> result<bool> {
     TALLYMESH_CHECK(flush());
     rows = keys.size();
@@ -109,7 +111,9 @@ bool applier_driver::may_release(const row_key& key) const {
   return !plan_.keeps_lost_rows || !is_mirror(key.table);
 }
 
-/// `visit` returns whether to go on. Rows that are stored meanwhile are left out.
+/// Visits the keys of the inbox that meet the condition, in pages. `visit` returns whether to
+/// go on. It can store a held row again under a new number, so the rows that are added
+/// meanwhile are left out. Otherwise this might never end.
 result<void> applier_driver::each_inbox_page(const sql_fragment& condition,
                                              std::size_t page_rows, const page_visitor& visit) {
   TALLYMESH_TRY(const auto last, local_.number("last_inbox_row", {{"condition", condition}}));
@@ -311,7 +315,8 @@ result<std::size_t> applier_driver::release_in_pages(const std::string& group) {
     if (!paused.empty()) {
       const sql_arguments arguments{{"group", name}, {"targets", sql.text_list(paused)}};
       TALLYMESH_TRY(const auto count, local_.run(sql.fill("pause_lost_rows", arguments)));
-      // Otherwise the table loses rows only because others take their keys, or by requests.
+      // If no plain delete was found, the table loses rows only because others take their keys,
+      // or through requests that turn out to be deletes. Then all of these pause.
       return count > 0 ? result<void>() : local_.execute("pause_group", arguments);
     }
     for (const auto& cause : progress.causes) {

@@ -11,7 +11,7 @@ namespace {
 
 using database::cell_type;
 
-/// So a statement has fewer parameters than any database allows.
+/// This limit keeps the number of parameters in a statement below what each database allows.
 constexpr std::size_t max_collected_bytes = 64 * 1024;
 
 /// See dialect::tagged_value.
@@ -89,6 +89,7 @@ result<exact_row> exact_row_in(std::string_view json) {
   exact_row row;
   for (const auto& [name, content] : parsed.get_object()) {
     auto& restored = row[name];
+    // "?" is no hexadecimal text, so `raw` is empty unless one of the two members is there.
     const auto number = text_at(content, "number");
     const auto raw =
         from_hex(text_at(content, member(content, "hex") ? "hex" : "text_hex", "?"));
@@ -112,6 +113,8 @@ result<void> replica::begin() {
   TALLYMESH_CHECK(begin_as_applier());
   const auto sends = [](const table_binding& binding) { return binding.settings.sends(); };
   if (plan_.reads_log() || std::ranges::none_of(plan_.tables, sends)) return {};
+  // If this query fails, the state stays `locked`, which tells `begin_batch` where it has
+  // failed.
   outbox_ = outbox_state::locked;
   TALLYMESH_TRY(last_entry_, local.number("newest_entry"));
   outbox_ = outbox_state::open;
@@ -134,6 +137,7 @@ result<void> replica::begin_as_applier() {
   fresh_tables_.clear();
   has_fresh_keys_ = false;
   skips_foreign_keys_ = plan_.acts_as_replica;
+  // The triggers are switched on for the whole session, so once is enough.
   if (!has_triggers_) {
     TALLYMESH_TRY(const auto switches,
                   local.sql().enable_triggers(local.session(), plan_.enabled_triggers));
@@ -156,6 +160,7 @@ result<void> replica::with_limited_waits(const std::function<result<void>()>& wo
   if (!waits) TALLYMESH_CHECK(local.execute("refuse_locks"));
   on_lock_ = waits ? lock_policy::wait : lock_policy::refuse;
   const auto done = work();
+  // `attempt` switches to `refuse` if a wait runs out during `work`.
   const bool has_refused_locks = on_lock_ != lock_policy::wait;
   on_lock_ = lock_policy::fail;
   if (!has_refused_locks) return done;
@@ -210,6 +215,8 @@ result<bool> replica::is_locked(const table_binding& binding) {
   return has_met_lock;
 }
 
+/// An earlier page can have switched foreign keys off, or made deferred constraints immediate.
+/// So each page restores the settings with which the transaction began.
 result<void> replica::begin_page() {
   skips_foreign_keys_ = plan_.acts_as_replica;
   TALLYMESH_CHECK(local.execute("begin_applying"));
@@ -333,6 +340,7 @@ result<void> replica::insert(const local_table& table, const exact_row& row) {
       values.push_back(sql.parameter(found->second));
     }
   const auto columns = join(names, std::identity()), row_text = join(values, std::identity());
+  // If the last statement inserts into the same columns, this row joins its list of values.
   if (collected_ && collected_->inserts_into == table.sql_name + columns
       && collected_->size_bytes + row_text.size() <= max_collected_bytes) {
     collected_->size_bytes += row_text.size() + std::string_view(", ()").size();
@@ -418,6 +426,7 @@ result<void> replica::remove_alone(const local_table& table, const sql_fragment&
   if (skips_foreign_keys_ || !local.sql().traits.can_skip_foreign_keys)
     return remove(table, condition);
   TALLYMESH_CHECK(local.execute("skip_foreign_keys"));
+  // `begin_applying` switches the foreign keys on again, also if the delete has failed.
   const auto removed = remove(table, condition);
   TALLYMESH_CHECK(local.execute("begin_applying"));
   return removed;
@@ -460,6 +469,8 @@ result<std::string> replica::violated_constraint(const local_table& table,
       return changed == nullptr || changed->contains(part.child);
     };
     if (!is_unchecked(key, table) || std::ranges::none_of(key.parts, is_changed)) continue;
+    // A row with NULL in the foreign key needs no parent. With MATCH FULL, that holds only if
+    // all its columns are NULL.
     const auto has_value = [](const auto& part) {
       return identifier(part.child) + " is not null";
     };
@@ -533,6 +544,7 @@ replica::referrers_of(const foreign_key& key, const local_table& parent, const e
       return referrers();
     is_parent.push_back("tally_parent." + matching(sql, parent, part_of(row, {part.parent})));
     columns.push_back("tally_child." + identifier(part.child));
+    // We have no description of the child, so its column is read with the type of the parent's.
     auto column = *parent.find(part.parent);
     column.name = part.child;
     tagged.push_back(sql.tagged_value(column));
@@ -546,6 +558,8 @@ replica::referrers_of(const foreign_key& key, const local_table& parent, const e
        {"columns", join(key.parts, [](const auto& part) { return identifier(part.child); })}});
   TALLYMESH_CHECK(
       read_others("referring_values", arguments, [&](database::session::row values) {
+        // Each row of the result is one spelling of the parent's values, such as 'a' or 'A'.
+        // Its first column is the count, so the values begin at 1.
         if (children.count > 0) children.condition += " or ";
         children.count += number_in(*values["row_count"]);
         for (std::size_t i = 0; i < key.parts.size(); ++i)

@@ -6,8 +6,9 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
-/// Whether the database finds a value of the column by the value that the chain has, or it is
-/// not in the key. Types of PostgreSQL's extensions, such as citext, have their own operators.
+/// Whether a query for many keys can find the column's values by those that the chain has. True
+/// for a column outside the key. Types of PostgreSQL's extensions, such as citext, have their
+/// own operators, and so do not count.
 bool is_exact_key(const field_binding& shared) {
   using enum contracts::field_kind;
   if (!shared.column.is_key) return true;
@@ -150,6 +151,7 @@ std::optional<array_writer> array_writer::make(local_database& local,
     writer.returned_.push_back(shared);
     if (!column.is_generated) writer.sent_.push_back(shared);
   }
+  // The key comes first in `sent_`. So if the last column is in the key, all are.
   const bool sets_nothing = kind == action::update && writer.sent_.back()->column.is_key;
   return sets_nothing ? std::nullopt : std::optional(std::move(writer));
 }

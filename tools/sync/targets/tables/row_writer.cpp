@@ -40,12 +40,14 @@ std::vector<database::cell> placeholders(const local_column& column, std::size_t
   const auto digits = std::to_string(serial);
   if (column.kind == column_kind::bytes)
     all.push_back({cell_type::bytes, to_hex(as_bytes("~" + digits))});
+  // The years begin with 1971 and end before 2038, to fit a `timestamp` of MariaDB and MySQL.
   if (column.kind == column_kind::date || column.kind == column_kind::local_datetime
       || column.kind == column_kind::datetime)
     all.push_back({cell_type::untyped, std::to_string(1971 + serial % 60) + "-01-"
                                            + std::to_string(10 + serial / 60 % 20)});
   if (!column.is_unique)
     all.insert(all.end(), {{cell_type::untyped, ""}, {cell_type::untyped, "0"}});
+  // For a signed number or a text, an unsigned number of 32 bits, one of 8 bits, and a UUID.
   for (const auto& text : {"-" + digits, std::to_string(2'000'000'000 - serial),
                            std::to_string(127 - serial % 100),
                            hash(digest_kind::record, as_bytes(digits)).hex().substr(0, 32)})
@@ -67,6 +69,7 @@ public:
       TALLYMESH_CHECK(add_goal(write));
       const bool only_stores =
           write.action == row_write::kind::insert || write.action == row_write::kind::update;
+      // A write that deletes or moves a row needs the present columns and foreign keys.
       if (!only_stores || !write.origin.empty()) deleting.insert(goals_.back().binding);
     }
     TALLYMESH_CHECK(replica_.read_catalog(deleting));
@@ -149,7 +152,7 @@ private:
     row.values = &copy;
     return copy;
   }
-  /// Null if there is none. Few batches ask, so the index is filled on demand.
+  /// The goal of this row, or null. Few batches need this, so the index is filled on demand.
   goal* find_goal(const captured_table* table, const row_key& key) {
     for (; indexed_goals_ < goals_.size(); ++indexed_goals_) {
       auto& row = goals_[indexed_goals_];
@@ -237,6 +240,8 @@ private:
             && shared->needs_placeholder())
           content = placeholder_of(*shared->field, shared->column.is_unique);
     }
+    // R7.4: only where the database continues after the greatest key can one huge key use up
+    // the others, and that matters only if the application inserts rows too.
     if (!local_.sql().traits.passes_keys || !row->binding->rules.may_store) return {};
     for (const auto& [shared, key] : serial_keys(*row)) {
       TALLYMESH_TRY(const bool is_harmful, would_use_up_keys(*row, *shared, key));
@@ -295,6 +300,8 @@ private:
                                                {{"column", identifier(shared.column.name)}})));
     }
     auto& greatest = greatest_keys_.at(&shared);
+    // How far the key is above the greatest one, or 0. It counts as close within a 65,536th of
+    // the column's range, or within ten keys of this writer if that is more.
     const auto ahead = static_cast<std::uint64_t>(key) - std::min<std::uint64_t>(greatest, key);
     const auto max_gap =
         std::max(max >> 16, 10 * row.binding->range.value_or(serial_range()).step);
@@ -362,6 +369,8 @@ private:
   std::vector<const foreign_key*> keys_into(const goal& row) const {
     std::vector<const foreign_key*> keys;
     if (row.write == nullptr || is(row, row_write::kind::insert)) return keys;
+    // An update can orphan rows only through the columns that it changes, and never changes the
+    // key.
     auto written = cells_for(*row.binding, row.write->values);
     for (const auto* shared : row.binding->columns())
       if (shared->column.is_key) written.erase(shared->column.name);
@@ -443,7 +452,9 @@ private:
         (is(row, row_write::kind::remove) || is_displaced(row)) && !row.write->has_moved;
     const bool is_copied = is_lost || !row.write->copied.empty();
     if (is(row, row_write::kind::clear) || (!is_copied && keys_into(row).empty())) return {};
-    // A second attempt must lock the row again, unless it was locked for its delete.
+    // If an attempt of `for_each_goal` is rolled back, it can lose the lock that its read has
+    // taken. So the next attempt reads the row again. A row that is deleted needs no second
+    // read, because `lock_local_rows` has locked it for that.
     if (row.old_row.empty() || !is(row, row_write::kind::remove)) {
       TALLYMESH_TRY(auto found, replica_.read(table_of(row), condition_of(row)));
       if (found.size() != 1) return rejected("the row cannot be read");
@@ -648,6 +659,7 @@ private:
     // Each remedy is tried only on the rows that are still left.
     for (const auto remedy : {&row_writer::vacate_unique_values, &row_writer::cut_references,
                               &row_writer::take_out}) {
+      // The remedies untie rows that are in each other's way, so they cannot help a single one.
       if (left.size() < 2) break;
       TALLYMESH_CHECK((this->*remedy)(left));
       TALLYMESH_TRY(reasons, in_passes(replica_, left, write_one));
@@ -683,6 +695,8 @@ private:
       return check_sets();
     }));
     if (!reason) return true;
+    // The database has taken the writes back, so forget all that they have told us. The index
+    // points into the old goals.
     std::tie(goals_, appended_) = std::move(before);
     goals_by_key_.clear();
     indexed_goals_ = 0;
@@ -852,6 +866,8 @@ private:
     if (goals_.size() > written || !violations_.empty()) return rejected("it has side effects");
     std::vector<row_key> keys;
     for (const auto& row : goals_)
+      // `read_together` looks in the tables that receive, so it cannot be used with `table_`.
+      // `deviation` reads each row that is left out here.
       if (table_ == nullptr && !written_rows_.contains(row.key)) keys.push_back(row.key);
     std::ranges::sort(keys);
     TALLYMESH_TRY(auto read_back, read_together(local_, plan_, keys, ""));
@@ -876,7 +892,9 @@ private:
   /// Deletes the row whose key another one takes (R6.3). An update would leave the new row with
   /// the unshared columns of the old one. The insert that follows gives it its own.
   result<void> remove_displaced(goal& row) {
+    // Its children have no parent until that insert, and `check` looks for orphans afterwards.
     if (!row.referrers.empty()) TALLYMESH_CHECK(replica_.skip_foreign_keys());
+    // `write` deletes a row whose goal has no values.
     auto old = row;
     old.values = nullptr;
     old.followers.clear();
@@ -909,6 +927,8 @@ private:
                     local_.exists("has_matching_rows", {{"table", row.binding->table.sql_name},
                                                         {"condition", condition_of(row)}}));
     }
+    // With foreign keys on, the database would cascade into rows of which undo has no copy
+    // (R2.5).
     if (exists && !replica_.skips_foreign_keys()) {
       TALLYMESH_TRY(const auto dependents, dependents_of(row, /*only_acting=*/true));
       if (dependents) return rejected(dependents->problem);
@@ -950,6 +970,8 @@ private:
   /// For an insert. A row that was taken out gets its other columns back.
   exact_row whole_row(const goal& row) const {
     auto cells = cells_for(*row.binding, *row.values);
+    // `insert` replaces nothing, so the new values win. A shared column that is left gets NULL,
+    // and not its default.
     cells.insert(row.carried.begin(), row.carried.end());
     if (is_update(row)) cells.insert(row.old_row.begin(), row.old_row.end());
     for (const auto* shared : row.binding->columns())
@@ -962,13 +984,14 @@ private:
     return counter.at(0).number("Value");
   }
 
-  /// Who still refers to the old row. `only_acting`: by keys with which the database would
-  /// change these rows.
+  /// A violation if other rows still refer to the old row. `only_acting`: count only the
+  /// foreign keys by which the database would change those rows.
   result<std::optional<violation>> dependents_of(const goal& row, bool only_acting) {
     for (const auto& [key, children] : row.referrers) {
       const bool acts = row.values ? key.on_update != foreign_key::action::none
                                    : key.on_delete != foreign_key::action::none;
       if ((only_acting && !acts) || is(row, row_write::kind::replace)) continue;
+      // A row that refers to itself does not stand in its own way.
       const auto others =
           key.child_table == key.parent_table ? " and not (" + condition_of(row) + ")" : "";
       TALLYMESH_TRY(const auto count,
@@ -1037,6 +1060,8 @@ private:
       row.exists = !row.is_taken_out;
       return {};
     }
+    // The placeholders differ from the chain on purpose. So the goal has no values to compare,
+    // and `note_side_effects` does not take the changes back.
     changed_values(row).clear();
     cleared_.insert(row.key);
     std::vector<std::string> uncleared;
@@ -1142,9 +1167,12 @@ private:
     std::uint64_t deletes = 0;
     for (const auto& change : captured) {
       deletes += change.is_delete() ? 1 : 0;
+      // An update or a delete is noted as an empty row, for `check_appended` to find as a
+      // surplus.
       if (change.table->is_keyless)
         appended_[change.table].push_back(change.after && !change.before ? change.after->values
                                                                          : value_map());
+      // A row of a table without a key has no `row_id` here, so it gets no goal.
       if (change.key.empty() || cleared_.contains(change.key)) continue;
       auto* row = find_goal(change.table, change.key);
       if (row == nullptr) {
@@ -1153,6 +1181,8 @@ private:
                               [](const table_binding& table) { return &table.rules; });
         TALLYMESH_TRY(row, new_goal(*binding, change.key));
         row->cause = cause;
+        // A row that existed must stay, so its goal gets values, which are filled below.
+        // Without values, the goal removes a row that a trigger has inserted.
         if (change.before) changed_values(*row);
       }
       row->is_checked = false;
@@ -1170,6 +1200,7 @@ private:
                              "a trigger would remove a row of " + row->binding->settings.local
                                  + " that the chain has"});
       if (!row->values || !change.before || change.is_delete()) continue;
+      // A field that the goal lacks must keep the value that it had before its first change.
       const auto is_unknown = [&](const auto& old) {
         return find(*row->values, old.first) == nullptr;
       };
@@ -1281,7 +1312,9 @@ private:
 
   result<void> check_all() {
     if (goals_.empty()) return {};
-    // Our writes now keep others from adding a key or a trigger to these tables.
+    // The plan can be some seconds old. Our writes now keep other sessions from adding a
+    // foreign key or a trigger to these tables, so what we read of them here holds until the
+    // commit.
     std::set<const table_binding*> written;
     for (const auto& row : goals_)
       if (row.write != nullptr && written.insert(row.binding).second) {
@@ -1293,7 +1326,9 @@ private:
     }
     TALLYMESH_CHECK(for_each_goal(std::bind_front(&row_writer::check, this)));
     if (!violations_.empty()) return {};
-    // Only constraint triggers are left, and their error names no row.
+    // What can still fail now is a deferred constraint trigger, and its error names no row. So
+    // we blame all rows of the tables that fire triggers, or all rows if there is no such
+    // table. These triggers can also change shared rows, so `correct_all` runs once more.
     TALLYMESH_TRY(const auto reason,
                   replica_.attempt([&] { return local_.execute("check_constraints"); }));
     for (const auto& row : goals_)
@@ -1359,7 +1394,8 @@ result<std::map<row_key, local_row>> lock_local_rows(local_database& local, cons
              for_delete = local.sql().fill("lock_for_delete");
   std::map<row_key, local_row> rows;
   std::optional<error> fatal;
-  // A busy row only waits. Without this, `attempt` would give up the transaction.
+  // A lock fails a statement as overloaded, and `attempt` then gives up the whole transaction.
+  // But a busy row must only wait, so that error becomes a refusal.
   const auto not_locked = [](const error& cause) {
     return cause.code == errc::overloaded ? rejected(cause.context) : cause;
   };
@@ -1407,6 +1443,8 @@ result<void> wait_for_row(replica& transaction, const plan& planned, const row_k
     return {};
   };
   return transaction.with_limited_waits([&]() -> result<void> {
+    // If the wait runs out, that is no error here. `lock_local_rows` then reports the row as
+    // locked.
     TALLYMESH_CHECK(transaction.attempt(lock));
     return {};
   });

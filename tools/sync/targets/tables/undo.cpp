@@ -31,8 +31,11 @@ public:
         TALLYMESH_CHECK(check_constraints(stored));
       }
     TALLYMESH_CHECK(local_.execute("check_constraints"));
+    // R2.2: the restored rows must not be sent, so their entries are dropped from the outbox.
     TALLYMESH_CHECK(replica_.take_captured());
     TALLYMESH_TRY(const auto state, local_.state());
+    // The restored tables now differ from the chain. If triggers fire, any other shared table
+    // can have changed too.
     for (const auto& binding : plan_.tables)
       if (out.restored > 0 && !binding.settings.is_mirror()
           && (tables_.contains(binding.settings.local)
@@ -61,6 +64,8 @@ private:
     if (present.empty())
       return copy.action == undo_copy::kind::remove ? replica_.insert(table, copy.values)
                                                     : refusal("the row is gone");
+    // If the copy is of a deleted row, a new row has taken its key. That row keeps its shared
+    // columns and its key, and gets only the other columns of the copy.
     auto values = copy.values;
     if (copy.action == undo_copy::kind::remove) {
       const auto* binding = plan_.of_local(copy.table);
@@ -73,7 +78,9 @@ private:
     return overwrite(copy, present.front(), std::move(values), condition);
   }
 
-  /// Keeps a copy of what it overwrites.
+  /// Writes those of `values` that differ from the present row, and keeps a copy of what they
+  /// replace. It refuses to change a column to which other rows refer, because that would
+  /// orphan them or cascade into them.
   result<void> overwrite(const undo_copy& copy, const exact_row& present, exact_row values,
                          const sql_fragment& condition) {
     const auto& table = tables_.at(copy.table);

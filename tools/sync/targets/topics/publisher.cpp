@@ -35,7 +35,7 @@ std::string owner_of(const settings& file, const client::session& self) {
   return "tallymesh-" + self.chain.substr(0, 16) + "-" + self.account + "-" + file.name;
 }
 
-/// An event can be from before a version with narrower limits.
+/// The field without its limits. An event can be older than the version that has narrowed them.
 contracts::field without_limits(contracts::field field) {
   using enum contracts::field_kind;
   if (field.kind == one_of) field.kind = text;
@@ -44,7 +44,8 @@ contracts::field without_limits(contracts::field field) {
   return field;
 }
 
-/// A value of an earlier type stays, as one that cannot be read.
+/// A value that is encrypted, or has an earlier type that no longer fits, is marked as
+/// unreadable. To leave it out would make it look like NULL.
 void put_value(value_map& row, const contracts::field& field, const json::value* content) {
   if (content == nullptr || content->is_null()) return;
   const auto why = unreadable_cause(*content);
@@ -62,7 +63,9 @@ value_map row_in(const table_schema& schema, const json::value& row) {
   return values;
 }
 
-/// The keys of the rows that a topic has, by their schemas.
+/// The keys of the rows that a topic has. Each key is JSON that begins with its schema, which
+/// is long and mostly the same. So the keys are grouped by schema, and only the rest is kept of
+/// each.
 class live_keys {
 public:
   void insert(std::string_view key) { part_of(key).emplace(payload_of(key)); }
@@ -136,7 +139,7 @@ public:
 private:
   /// K10. A store whose values are erased has nothing to send. Its erasure follows.
   result<void> add(const chain_event& event) {
-    // Another key is from a removed table that had the same name.
+    // A key with another number of fields is from a removed table that had the same name.
     const auto& parts = list_of(event.key.json);
     if (parts.size() != schema.declared->key.size()) return {};
     value_map key;
@@ -207,7 +210,7 @@ public:
   }
 
   /// A failed report is not repeated, because the gateway notices the silence. A second process
-  /// sends none.
+  /// sends none, because it would replace the report of the first.
   void send_report(const char* state, const std::string& problem) {
     if (!lock_ || !is_alone()) return;
     if (const auto head = head_height(chain_.node, /*is_latest=*/false)) head_ = *head;
@@ -262,6 +265,7 @@ private:
 
   /// Why the topic needs a new snapshot (K9). Empty if it can go on.
   std::string reason_to_reload(const topic_writer& writer) const {
+    // The key of an empty row shows only the schema that all keys have.
     if (writer.stored.key_schema != derived_name(writer.key_of({})))
       return "the type of its key has changed";
     if (writer.stored.visibility != writer.schema.visibility)
@@ -272,7 +276,8 @@ private:
     return {};
   }
 
-  /// All that were ever written, also those that Kafka has removed since.
+  /// The number of records that were ever written, including those that Kafka has removed
+  /// since.
   result<std::uint64_t> count_records(const kafka::partition_list& partitions) {
     TALLYMESH_TRY(const auto ends, brokers_.end_offsets(partitions));
     return static_cast<std::uint64_t>(std::reduce(ends.begin(), ends.end()));
@@ -324,6 +329,8 @@ private:
       if (!reason.empty()) options_.log("a new snapshot of " + table.chain + ": " + reason);
       if (cursor.table != table.chain || !reason.empty()) cursor.restart();
       cursor.table = table.chain;
+      // `run` has stopped already if the recovery has lost changes above this height. So the
+      // cursor only has to go back, and the topic needs no new snapshot.
       if (recovery_ && cursor.height > recovery_->kept_height) { // these blocks were empty
         cursor.height = recovery_->kept_height;
         if (!cursor.event_id.empty()) cursor.event_id = id_after(chain_.self, cursor.height);
@@ -434,6 +441,8 @@ private:
         const auto& [key, encoded] = stored;
         TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
         vanished.erase(writer.key_of(row));
+        // A snapshot has its rows in the order of their keys, so this one was sent before the
+        // crash.
         if (to_hex(key) <= cursor.last_key) continue;
         TALLYMESH_CHECK(writer.send('r', nullptr, &row, origin));
         cursor.last_key = to_hex(key);
@@ -473,6 +482,7 @@ private:
     const auto delivered =
         feed_.deliver(std::vector<target*>(readable_.begin(), readable_.end()),
                       lowest_height() < head_ ? 0ms : idle_wait);
+    // The cause can be a right that the account has lost. Then the error must be expired.
     if (!delivered) TALLYMESH_CHECK(check_rules());
     TALLYMESH_CHECK(delivered);
     chain_.node.read_after(readable_.front()->stored.height);
