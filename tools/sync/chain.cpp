@@ -117,7 +117,8 @@ result<void> each_change(client::connection& node, const contracts::table& decla
                          const row_key& key, std::uint64_t through,
                          const std::function<bool(const api::row_change&)>& visit) {
   const auto values = key_values(declared, key);
-  if (!values) return {}; // of an earlier version
+  // A key from an earlier version of the table need not fit the present key fields.
+  if (!values) return {};
   return each_change(node, key.table, key_texts(declared, *values), through, visit);
 }
 
@@ -125,6 +126,7 @@ result<std::set<row_key>> ordered_erasures(client::connection& node) {
   std::set<row_key> keys;
   TALLYMESH_CHECK(
       node.each_row("erasure.erasures", {{"state", "ordered"}}, [&](const client::row& order) {
+        // An order with `fields` only anonymises its row.
         if (order.text("fields").empty())
           keys.insert({order.text("table"), order.text("row_key")});
         return true;
@@ -149,6 +151,7 @@ result<void> each_retired_row(
                   node.changes(declared.full_name, {{"limit", 1000}, {"before", before}}));
     before = page.next;
     std::vector<json::value> rows;
+    // The newest change comes first. So after one at or below `since`, we need no further page.
     for (const auto& change : page.changes)
       if (change.height <= since)
         before.reset();
@@ -188,6 +191,8 @@ result<last_change> last_change_of(client::connection& node, const contracts::ta
   last_change last;
   TALLYMESH_CHECK(each_change(node, declared, key, through, [&](const api::row_change& change) {
     const auto &before = change.before.json, &after = change.after.json;
+    // The first change that we visit is the last one of the row, and decides the state. Going
+    // further back only adds to `past`.
     if (last.state == unknown && change.action == "retire" && before.is_object()) {
       last = {retired, before, change.height, change.author};
     } else if (last.state == unknown) {
@@ -216,7 +221,8 @@ struct key_change {
   std::string operation;
   bool is_delete = false, is_erased = false;
   row_key other{}; ///< of a rekey
-  /// A store that keeps its key, of a row that was created after `since`.
+  /// A store that keeps its key, of a row that was created after `since`. The identity of a row
+  /// begins with the height at which it was created.
   bool is_of_later_row = false;
 
   bool operator==(const key_change&) const = default;
@@ -254,7 +260,8 @@ result<std::vector<key_change>> key_changes_since(client::connection& node,
 result<row_key> present_key_of(client::connection& node, const table_binding& binding,
                                row_key key, std::uint64_t since, std::uint64_t through) {
   TALLYMESH_TRY(auto changes, key_changes_since(node, binding, key, since, through));
-  // If a row arrives before one has left, the key had none.
+  // If the first change puts a row under the key, by a move or as a new row, then the key had
+  // no row at `since`.
   if (!changes.empty() && !changes[0].is_delete
       && (!changes[0].other.empty() || changes[0].is_of_later_row))
     return row_key();
@@ -263,6 +270,8 @@ result<row_key> present_key_of(client::connection& node, const table_binding& bi
     if (!departure.is_delete) continue;
     if (departure.other.empty()) {
       if (!departure.is_erased) return row_key();
+      // If the same operation stores the row again under this key, it was only anonymised, and
+      // can still move later.
       const bool is_anonymised = index + 1 < changes.size() && changes[index + 1].other.empty()
                                  && changes[index + 1].operation == departure.operation;
       if (is_anonymised) continue;

@@ -27,10 +27,10 @@ public:
   result<contract_ptr> contract_of(const std::string& target);
   /// Null if there is none. It is valid until the next call.
   result<const contracts::table*> table(const std::string& full_name);
-  /// As of the last `refresh`.
+  /// A text that changes with the version of any contract, as of the last `refresh`.
   std::string contract_digests() const;
   bool is_frozen(const std::string& target) const;
-  /// Until the next `refresh`.
+  /// The contract counts as frozen until the next `refresh`.
   void note_frozen(const std::string& target);
 
 private:
@@ -49,7 +49,8 @@ result<std::vector<api::result_line>> submit_lines(client::connection& node, std
 /// For reports, so that a second process notices the first.
 std::string host_name();
 
-/// `is_latest`: a quorum confirms it.
+/// The height of the node's last block. `is_latest`: a quorum confirms it. All later requests
+/// on `node` see at least this height, and some callers need only that effect.
 result<std::uint64_t> head_height(client::connection& node, bool is_latest);
 
 /// Whether the node itself has said that something does not exist, or may not be read. The same
@@ -58,7 +59,9 @@ bool is_absent_or_forbidden(const error& failure);
 /// Whether the node cannot read the old blocks that a request needs, now or for good.
 bool needs_archive(const error& failure);
 
-/// The changes under a key up to a height, the newest first, until `visit` returns false.
+/// The changes under a key up to a height, the newest first, until `visit` returns false. A
+/// history that the account may not read counts as empty. One that reaches blocks which the
+/// mesh has given up ends without an error.
 result<void> each_change(client::connection& node, const std::string& table,
                          const client::row_key& key, std::uint64_t through,
                          const std::function<bool(const api::row_change&)>& visit);

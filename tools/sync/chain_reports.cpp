@@ -7,7 +7,9 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
-/// Any account can claim to write. Its tier and its roles are not known here.
+/// Any account can report that it sends a table, so we check that against the contract. We do
+/// not know the tier and the roles of another account, so a right that depends on more than its
+/// name or its party counts as given.
 bool could_write(const contracts::table& declared, const std::string& node,
                  const std::string& account) {
   using kind = contracts::grantee::kind;
@@ -55,6 +57,7 @@ std::set<std::string> received_tables(const settings& file) {
 api::sync_report::copy_progress progress_of_export(const settings& file,
                                                    const copy_registration& copy,
                                                    std::uint64_t height, bool is_once) {
+  // Files get their changes only every `flush_seconds`, so that much lag is normal.
   const auto max_lag_seconds =
       file.max_lag_seconds + (file.files ? file.files->flush_seconds : 0);
   api::sync_report::copy_progress progress{.name = copy.name(),
@@ -111,6 +114,7 @@ result<std::vector<expired_transaction>> expired_transactions(const plan& planne
         const auto account = open.text("account") + "@" + open.text("party");
         const auto contracts = words_in(open.text("contracts"));
         const auto* was_expired = member(open.fields, "was_expired");
+        // The chain stores "*" in place of a list of contracts that is too long.
         const auto is_concerned = [&](const table_binding& binding) {
           return (binding.receives || account == chain.self.account)
                  && (contracts.contains(binding.contract->name) || contracts.contains("*"));

@@ -63,6 +63,7 @@ result<register_entry> find_register_entry(const settings& file, chain_view& cha
   }
   constexpr std::size_t max_stem_bytes = 58; // leaves room for the number within a name
   std::optional<register_entry> unused;
+  // Among one more name than there are rows, at least one is free, so `unused` gets a value.
   for (std::size_t number = 1; number <= rows.size() + 1; ++number) {
     const auto name = number == 1
                           ? file.name
@@ -86,6 +87,8 @@ std::optional<client::connection> find_administrator(const settings& file, chain
     if (!gateway) continue;
     client::connection node(gateway->target);
     const auto caller = node.whoami();
+    // The administrator must be of the copy's party. The saved account "admin" may be of
+    // another one, because the host of a party can register copies for it too.
     if (caller && caller->admin && caller->chain == chain.self.chain
         && (caller->home == chain.self.home || account == "admin"))
       return node;
@@ -158,6 +161,8 @@ result<std::string> end_copy(const settings& file, chain_view& chain,
   TALLYMESH_TRY(const auto entry, find_register_entry(file, chain, instance));
   if (entry.row.is_null()) return std::string();
   const auto in_file = tables_of_copy(file);
+  // The register has all tables with which the copy has started, also those that have left the
+  // file since. `left` says nothing about these, so they can still have rows.
   const bool is_empty =
       std::ranges::all_of(contracts::erasure::table_heights_in(text_at(entry.row, "tables")),
                           [&](const auto& table) {
@@ -188,6 +193,7 @@ copy_registration::copy_registration(const settings& file, const json::value& ro
 result<std::optional<copy_registration>>
 copy_registration::find(const settings& file, chain_view& chain, const std::string& instance) {
   TALLYMESH_TRY(const auto entry, find_register_entry(file, chain, instance));
+  // The register gets the instance only with the first start.
   if (member(entry.row, "instance") == nullptr) return std::optional<copy_registration>();
   return std::optional(copy_registration(file, entry.row));
 }
@@ -232,6 +238,8 @@ result<void> copy_registration::read_orders(chain_view& chain) {
                 find_fields(chain.node, copies_table, {chain.self.home, name_}));
   if (!registration || text_at(*registration, "instance") != instance_)
     return make_error(errc::expired, "the copy " + name_ + " has left the register");
+  // While the copy has ended, `confirm` forgets orders without telling the chain. If it is
+  // registered again, these are awaited again. So with a new state, we read as at first.
   if (state_ != text_at(*registration, "state")) read_through_.reset();
   state_ = text_at(*registration, "state");
   std::map<operation_position, open_erasure> new_erasures;
@@ -248,6 +256,8 @@ result<void> copy_registration::read_orders(chain_view& chain) {
                                           ? client::parameters{{"height.gt", *read_through_}}
                                           : client::parameters{{"state", "ordered"}},
                                       add));
+  // An order stays in the state "ordered" until all nodes have attested it. So a first reading
+  // also finds orders that this copy has confirmed in an earlier run.
   if (!read_through_ && !new_erasures.empty()) {
     TALLYMESH_CHECK(chain.node.each_row(contracts::erasure::confirmations_table,
                                         {{"party", chain.self.home},
@@ -296,6 +306,7 @@ json::object copy_registration::confirmation_of(const open_erasure& open,
       done.outcome = erasure_outcome::kept;
       done.why = "it no longer synchronises " + table;
     }
+  // The chain refuses a reason with a control character.
   std::ranges::replace_if(
       done.why, [](unsigned char letter) { return letter < ' '; }, ' ');
   const auto& first = open.orders.front();

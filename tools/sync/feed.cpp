@@ -16,6 +16,8 @@ result<void> change_feed::deliver(std::span<target* const> targets,
   std::set<std::string> tables;
   for (const auto* receiver : targets)
     tables.merge(receiver->tables());
+  // The request begins at the target that is furthest behind. Each other target gets only the
+  // events after its own cursor, and nothing if it is beyond the whole run.
   TALLYMESH_TRY(const auto run,
                 read(tables, std::ranges::min(targets, {}, place_of)->cursor().id, wait));
   for (auto* receiver : targets) {
@@ -40,6 +42,7 @@ static bool is_worth_reading_ahead(std::span<const chain_event> events) {
 result<block_run> change_feed::read(const std::set<std::string>& tables,
                                     const std::string& after, std::chrono::milliseconds wait) {
   constexpr std::size_t max_selected_tables = 64; // of the gateway
+  // An empty list asks for the events of all tables.
   const auto selected =
       tables.size() > max_selected_tables ? "" : join(tables, std::identity(), ",");
   std::optional<result<block_run>> early;
@@ -79,6 +82,8 @@ result<block_run> change_feed::read_run(client::connection& node, const std::str
       unfinished_.push_back(std::move(event));
     }
     next_ = page.next;
+    // The blocks up to `page.height` are complete. If all events so far belong to a later
+    // block, we read on until that one is complete too.
     const auto end =
         std::ranges::upper_bound(unfinished_, page.height, {}, &chain_event::height);
     if (end == unfinished_.begin() && !unfinished_.empty()) continue;
@@ -87,8 +92,8 @@ result<block_run> change_feed::read_run(client::connection& node, const std::str
                                   std::make_move_iterator(unfinished_.end()));
     unfinished_.erase(end, unfinished_.end());
     block_run run{std::exchange(unfinished_, std::move(rest)), {next_, page.height}};
-    // The page has ended within a block, so the cursor stays at the last event that the run
-    // has.
+    // An id with the number 0 lies between two blocks. With any other, the page has ended
+    // within a block, so the cursor stays at the last event that the run has.
     if (event_place::from_id(next_).number != 0)
       run.end.id = run.events.empty() ? after : run.events.back().id;
     end_ = run.end.id;
@@ -165,7 +170,8 @@ result<std::string> rules_version(chain_view& chain, const std::vector<std::stri
 }
 
 /// A recovery uses the heights of lost blocks again. So the ids of later events end with the
-/// recovery's fingerprint, which distinguishes them from those of the lost blocks.
+/// first eight digits of the recovery's fingerprint, which distinguish them from those of the
+/// lost blocks. A fingerprint is written "abcd-efgh-...".
 std::string id_after(const client::session& session, std::uint64_t height) {
   std::string suffix;
   for (const auto& recovery : session.recoveries)

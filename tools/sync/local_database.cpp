@@ -45,6 +45,7 @@ result<local_database> local_database::open(const settings& file) {
 /// write a state file that belongs to root.
 static void give_to_owner_of_folder(const std::filesystem::path& file) {
   struct stat folder {};
+  // With "." in front, a bare file name has a parent too.
   if (::geteuid() == 0 && ::stat(("." / file).parent_path().c_str(), &folder) == 0)
     std::ignore = ::lchown(file.c_str(), folder.st_uid, folder.st_gid);
 }
@@ -120,6 +121,9 @@ result<void> local_database::check_shape(const local_table& table) {
                                     {"table_literal", sql().quoted(table.sql_name.text())},
                                     {"mark", sql().quoted(derived_name(table.name))}});
   TALLYMESH_TRY(auto present, first_column_of(*session_, query));
+  // In PostgreSQL, the query returns a row for the table, each partition and each column, with
+  // their ids. The other databases have no such ids, so `expected` is empty. They return one
+  // text, with which the `definition` of an unchanged table begins.
   auto expected = table.parts;
   for (const auto& column : table.columns)
     if (!column.identity.empty()) expected.push_back(column.identity + " " + column.name);
@@ -172,7 +176,9 @@ result<std::optional<std::string>>
 local_database::attempt(const std::function<result<void>()>& work) {
   TALLYMESH_CHECK(run("savepoint tally"));
   const auto done = work();
-  if (!done) { // an index, a check or a trigger can answer one row with any error
+  // An index, a check or a trigger can refuse one row with any kind of error. So each error
+  // counts as a reason, except `overloaded`, which the caller may retry.
+  if (!done) {
     if (done.error().code == errc::overloaded) return done.error();
     if (const auto undone = run("rollback to savepoint tally"); !undone)
       return make_error(done.error().code,
@@ -186,6 +192,8 @@ local_database::attempt(const std::function<result<void>()>& work) {
 result<bool> local_database::can_evaluate(const sql_fragment& table,
                                           const sql_fragment& condition) {
   result<bool> queried = false;
+  // In PostgreSQL, a statement that fails would spoil the caller's transaction. So it runs
+  // within a savepoint, and `queried` keeps the kind of its error.
   TALLYMESH_CHECK(attempt([&]() -> result<void> {
     queried = exists("has_matching_rows", {{"table", table}, {"condition", condition}});
     return queried ? result<void>() : queried.error();
@@ -228,6 +236,7 @@ result<void> local_database::change_table(const std::string& table, const table_
 result<void> local_database::append_to_inbox(std::span<const row_change> changes) {
   std::vector<cell_row> all;
   for (const auto& change : changes) {
+    // An upsert needs its values, and the inbox stores none (R2.6).
     TALLYMESH_INVARIANT(change.action != change_action::upsert);
     all.push_back({text_or_null(change.key.table),
                    text_or_null(change.key.to_text()),

@@ -69,6 +69,8 @@ void write_set(text::json_out& out, const std::vector<const step*>& steps,
   out.field("action", name_of(first.action)).key("arguments").begin_object();
   out.field("table", first.target.substr(dot + 1)).field("independent", is_independent);
   write_rows(out, steps);
+  // One word, such as "absent", can be the condition of all rows of a set. Any other conditions
+  // go into an array, with one for each row.
   const auto has_same_word = [&](const step* change) {
     return change->expect == first.expect && !first.expect.as<value_map>();
   };
@@ -184,6 +186,7 @@ std::string ordered_text(const std::string& id,
       if (set == last) steps.emplace_back();
       if (set == last && can_begin_set(*change)) sets.emplace(change->target, index);
       steps[index].push_back(change);
+      // The order counts the steps from 1.
       out.number(index + 1);
     }
     out.end_array();

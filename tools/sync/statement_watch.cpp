@@ -23,6 +23,7 @@ public:
 
   result<std::uint64_t> execute(const database::sql_fragment& sql,
                                 const row_visitor& visit) override {
+    // The time that `visit` takes is ours, and must not count as silence of the database.
     const auto visit_without_waiting = [&](row found) {
       since_ = not_waiting;
       visit(found);
@@ -64,6 +65,7 @@ private:
     sql = sql.substr(0, max_bytes);
     {
       const std::lock_guard guard(lock_);
+      // Reports show this text, so it ends before the first place where values can begin.
       beginning_ = sql.substr(0, sql.find_first_of("('\n"));
     }
     since_ = clock::now();

@@ -45,6 +45,7 @@ result<local_table> survey_table(local_database& local, const std::string& name,
 
 result<input_version> survey_version(local_database& local, chain_view& chain) {
   TALLYMESH_CHECK(chain.refresh());
+  // A database that has no cheap way to notice changes of its catalog has an empty query.
   const auto query = local.has_topics() ? "" : local.sql().fill("catalog_version");
   TALLYMESH_TRY(auto catalog, query.empty() ? std::vector<std::string>()
                                             : first_column_of(local.session(), query));
@@ -60,6 +61,7 @@ result<input_version> survey_version(local_database& local, chain_view& chain) {
 
 std::string new_instance(const settings& file, const client::session& self) {
   constexpr std::size_t instance_digits = 6;
+  // An operation id begins with the time, so its random digits are the last ones.
   const auto last_digits = [&](const std::string& text) {
     return text.substr(text.size() - instance_digits);
   };
@@ -112,6 +114,7 @@ result<plan> survey_and_plan(const settings& file, local_database& local, chain_
   TALLYMESH_TRY(input.state, local.state());
   for (const auto& [name, event] : assumed)
     input.state.tables[name] = transition(input.state.table(name), event);
+  // The plan needs the instance already for the set-up, which stores it.
   if (!input.state.is_set_up()) input.state.instance = new_instance(file, chain.self);
   TALLYMESH_TRY(input.catalog, survey_catalog(file, local, input.state));
   for (const auto& table : file.tables)
@@ -127,7 +130,9 @@ result<std::vector<std::string>> unlisted_tables(const settings& file, local_dat
 result<std::set<std::string>> tables_left_behind(local_database& local,
                                                  const sync_state& state) {
   std::set<std::string> found;
-  if (local.has_topics()) return found; // certificates always name topics
+  // Behind Kafka this does not matter, because certificates always name such a copy as an
+  // exception.
+  if (local.has_topics()) return found;
   for (const auto& [name, table] : state.tables) {
     if (table.role != table_role::none || table.chain.empty()) continue;
     TALLYMESH_TRY(const auto of_application, local.describe(name));
@@ -143,6 +148,8 @@ result<void> propose_columns(table_settings& table, local_database& local, chain
   TALLYMESH_TRY(const auto* declared, chain.table(table.chain));
   if (declared == nullptr) return {};
   const auto account = client::principal_of(chain.self);
+  // A missing table that receives will be created, with a column for each field that it can
+  // get.
   if (present.columns.empty() && table.receives())
     for (const auto* field : receivable_fields(*declared, account))
       table.columns.push_back(column_name_of(*declared, *field));

@@ -140,6 +140,7 @@ std::string declarations_of(const table_draft& table, const std::string& head) {
   if (!table.sql.serial.empty()) sql.push_back("serial = " + lua_string(table.sql.serial));
   if (table.sql.is_cleaned) sql.emplace_back("cleaned = true");
   if (!table.sql.columns.empty()) sql.push_back("columns = " + lua_map(table.sql.columns));
+  // A reference is left out if one of its fields is not in the draft.
   name_list references;
   for (const auto& [referring, parent] : table.references)
     if (std::ranges::all_of(referring, [&](const std::string& name) {
@@ -259,6 +260,8 @@ table_draft draft_of(const contracts::table& declared) {
                     declared.is_dropped};
   for (const auto* field : in_declared_order(declared.fields)) {
     auto& drafted = table.fields.emplace_back(field_draft{*field});
+    // The loader makes a personal field optional, and notes in `is_required` that it was not
+    // declared so. A draft has the type as it was declared.
     drafted.type.optional = !field->needs_value();
     drafted.type.is_required = false;
     drafted.is_personal = std::exchange(drafted.type.is_personal, false);
@@ -301,6 +304,7 @@ std::string contract_text(const std::string& name, const std::vector<table_draft
             + " -- only these nodes can decrypt\n";
   if (const auto owned = std::ranges::find(tables, true, &table_draft::has_owner);
       owned != tables.end()) {
+    // The draft is copied only because `find` is not const.
     const bool are_numbers =
         table_draft(*owned).find(owned->key.front())->type.kind == field_kind::int64;
     const auto with_owner = [&](const name_list& others) {
@@ -334,6 +338,8 @@ result<std::string> next_version_text(std::string source, const contracts::contr
                                       const std::vector<table_draft>& tables) {
   const auto lacks = [&](const std::string& part) { return lost_layout(present, part); };
   const auto version = "version = " + std::to_string(present.version) + ",";
+  // The version of the contract is the last one before the tables. All edits below come after
+  // it, so `start` and `at` stay valid.
   const auto start = source.find("\n  tables = {\n"), at = source.rfind(version, start);
   if (start == source.npos || at == source.npos)
     return lacks(start == source.npos ? "`tables = {`" : "`" + version + "`");
@@ -361,6 +367,7 @@ result<std::string> next_version_text(std::string source, const contracts::contr
 result<std::string> handed_over_text(std::string source, const contracts::contract& present,
                                      const std::string& account,
                                      const std::map<std::string, std::int64_t>& last_keys) {
+  // An earlier hand-over has left its last keys, which the new ones replace.
   if (const auto start = source.find(last_keys_start), end = source.find("\n}", start);
       end != source.npos)
     source.erase(start, end + 2 - start);

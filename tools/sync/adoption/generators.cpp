@@ -66,6 +66,9 @@ result<std::vector<generator>> generators_of(local_database& local, const plan& 
       const auto& column = shared->column;
       generator next{"column " + binding.declared->name + "." + shared->field->name,
                      column.sequence, &binding, &column};
+      // A serial column without a sequence has the counter of its table. But SQLite keeps one
+      // only with AUTOINCREMENT. Otherwise a new row follows the greatest key, so there is
+      // nothing to move.
       const bool may_have_counter = column.is_serial && column.sequence.empty();
       bool exists = !column.sequence.empty();
       if (may_have_counter) {

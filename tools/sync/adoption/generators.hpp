@@ -1,7 +1,7 @@
 // What generates the keys of shared rows: serial columns, and the sequences from which an
-// application draws keys itself. Only the first follow the rows that arrive, so a switch-over
-// carries the last key of each to the new writer (R9.4). Errors are those of the database. One
-// thread.
+// application draws keys itself. Only serial columns follow the rows that arrive, so a
+// switch-over carries the last key of each generator to the new writer (R9.4). Errors are those
+// of the database. One thread.
 #pragma once
 
 #include "tools/sync/local_database.hpp"

@@ -93,6 +93,8 @@ struct version_drafter {
     for (const auto& [column, field] : match.shared) {
       const auto* now = present.find(column);
       auto& type = table.find(field)->type;
+      // The listed column is gone, but the table has another one that is named like its field.
+      // So the field need not change.
       if (now == nullptr
           && std::ranges::count(match.offered, field, &column_fields::value_type::second) > 0)
         continue;
@@ -112,6 +114,7 @@ struct version_drafter {
           TALLYMESH_TRY(const auto chosen, chosen_type(listed.local, *now, choices));
           wider = widened(type, *chosen);
         }
+        // The default is a value of the old kind, and would not fit the new one.
         if (wider->kind != type.kind) wider->default_value = {};
         type = std::move(*wider);
         has_changed = true;
@@ -198,6 +201,7 @@ struct file_follower {
       const bool is_lost =
           !present.columns.empty() && !is_created && present.find(column) == nullptr;
       if (choices.except.has(table.local, column) || is_lost) keep_local(column);
+      // The field of a lost column also counts as missing, and must not be shared again below.
       if (is_lost)
         std::erase_if(match.missing, [&, &name = field](const auto* missing) {
           return missing->name == name;
@@ -247,6 +251,9 @@ struct file_follower {
     }
     if (!table.definition.empty() && (!cause.empty() || table.columns != before.columns))
       table.definition = definition_digest(table, present);
+    // The state has the doubt for which the table was blocked. Without that record, we get the
+    // doubt that the columns raise now. If both the doubt and the definition are others than
+    // the recorded ones, the table was changed again.
     auto undoubted = recorded;
     undoubted.doubted_columns.clear();
     if (!recorded.doubted_columns.empty() && !reads_log
@@ -305,6 +312,8 @@ draft_changes(const settings& file, const contracts::contract& contract,
     TALLYMESH_TRY(const auto present,
                   local.describe(is_listed ? listed->local : local_name_of(declared)));
     std::erase(new_tables, present.name);
+    // A table that the file knows, and that the database no longer has, was dropped. One that
+    // the file does not know may only never have been here.
     if (present.columns.empty()
         && (is_listed || std::ranges::count(file.local_tables, present.name) > 0))
       tables.emplace_back(draft_of(declared)).is_dropped = true;
@@ -335,6 +344,7 @@ draft_changes(const settings& file, const contracts::contract& contract,
                                               + ". To keep it local, add --except " + name);
     taken.push_back(tables.emplace_back(std::move(*table)).name);
   }
+  // A table that does not change can be the parent of one that does.
   auto parents = tables;
   append(parents, std::move(unchanged));
   draft_references(tables, parents, drafter.catalog);
@@ -378,6 +388,7 @@ result<file_update> follow_contract(settings& file, const contracts::contract& c
     const auto before = table;
     if (declared != nullptr && table.map.empty()) {
       const bool is_new = std::ranges::count(new_tables, declared) > 0;
+      // The contract lets this account write a table that only receives, so it sends too.
       if (table.way == direction::receive
           && covered_in_part(declared->storers, account.actor())) {
         table.way = direction::both;

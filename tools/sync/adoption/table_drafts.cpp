@@ -406,6 +406,7 @@ result<std::optional<contracts::field>> chosen_type(const std::string& table,
   // A choice for this column goes first. If its type needs a choice, one for all columns of
   // that type counts too.
   for (const auto& subject : {name, why.empty() ? name : column.base_type.text()}) {
+    // `{}` is a column of no kind that we know, and so gets the field for the database's text.
     if (!type && choices.as_text.has(subject)) type = field_for({}, {});
     for (const auto& choice : choices.types.all())
       if (!type && choice.starts_with(subject + "=") && choices.types.has(choice)) {
@@ -494,6 +495,8 @@ result<field_draft*> add_field(table_draft& table, const local_table& present,
   type.default_value = default_of(column, type);
   if (choices.counters.has(present.name, column.name)) table.counters.push_back(type.name);
   auto comment = add_label(table, type.name, column.name, column.comment);
+  // If another type is shared as a text, the field no longer shows that type, so a comment
+  // names it.
   const bool is_text_column =
       column.kind == column_kind::text || column.kind == column_kind::padded_text
       || (column.kind == column_kind::dynamic
@@ -555,6 +558,8 @@ std::string private_content_of(const local_column& column) {
       {"token", "secrets"},         {"session_data", "secrets"},  {"birth", "dates of birth"},
       {"生日", "dates of birth"}};
   const auto name = to_lower(column.name);
+  // Flags, references and times can have such a word in their names, as `token_id` and
+  // `mail_sent_at` do, but have none of that content.
   if (column.kind == column_kind::boolean || column.type.text().starts_with("tinyint")
       || name.ends_with("_id") || name.ends_with("_at"))
     return {};

@@ -189,6 +189,8 @@ struct first_options : file_options {
   /// the contract is added to it.
   result<both_sides> open(const std::string& contract) {
     TALLYMESH_CHECK(complete());
+    // The settings of an existing file have the account of the synchronisation. To grant that
+    // more scopes, we need the account that the options name.
     const auto caller = file.mesh;
     const bool has_file = std::filesystem::exists(file.path);
     if (has_file) {
@@ -225,7 +227,9 @@ struct first_options : file_options {
     TALLYMESH_TRY(const auto notes,
                   account.establish(file, sides.chain, state.instance, sides.planned.tables));
     append(found.notes, notes);
-    for (auto& table : file.tables) // R3.1
+    // R3.1: until the first run records the columns of a table, only the file can show that it
+    // was altered. So the file gets a digest of the present definition.
+    for (auto& table : file.tables)
       if (const auto* binding = sides.planned.of_local(table.local);
           binding != nullptr && state.table(table.local).columns.empty()) {
         table.definition = definition_digest(table, binding->table);
@@ -285,6 +289,7 @@ result<void> choose_capture(first_options& options, std::string why_not, bool is
                                                            : choice_in<capture_method>(
                                                                "--capture", options.capture));
   if (chosen == capture_method::log) {
+    // Without an instance and tables, this only reads the settings of the server.
     TALLYMESH_TRY(const auto log,
                   sides.local.sql().describe_log(sides.local.session(), slot_name(""), {}));
     if (why_not.empty() && !is_new && !file.reads_log())
@@ -306,6 +311,8 @@ result<void> choose_capture(first_options& options, std::string why_not, bool is
           + options.why_triggers);
     return {};
   }
+  // The applier must commit its cursor together with the rows (E4). So a database that receives
+  // needs our tables, while one that only sends can keep its state in a file.
   if (is_new) file.has_state_in_database = receives;
   file.capture = capture_method::log;
   file.allows_unlimited_log |= options.allows_unlimited_log;
@@ -572,6 +579,7 @@ result<void> check_rows(const table_binding& binding, local_database& local,
         auto why = why_invalid(binding, row);
         if (why.empty() && binding.rules.has_declared_key && !keys.insert(row.key.hex).second)
           why = "another row has the same key; both would be refused";
+        // An update can have the old and the new values, and so twice the size of the row.
         if (why.empty() && !binding.declared->encrypted.empty())
           large += 2 * encode(row.values).size() > limits::max_operation_bytes ? 1 : 0;
         if (why.empty()) return;
@@ -602,6 +610,8 @@ result<std::string> draft_adoption(adopt_options& options, both_sides& sides, fi
   auto& local = sides.local;
   const auto& choices = options.choices;
   auto rights = rights_of(options, sides.chain.self.home);
+  // The log needs one writer for each row. Without an owner's column, only the account of this
+  // synchronisation may write.
   if (file.reads_log() && choices.owner.empty()) rights.only_account = sides.chain.self.account;
   if (!rights.owners.empty() && choices.owner.empty())
     return make_error(errc::bad_config,
@@ -618,6 +628,8 @@ result<std::string> draft_adoption(adopt_options& options, both_sides& sides, fi
   std::vector<table_draft> tables;
   name_list taken;
   for (const auto& name : names) {
+    // Each table is first listed as local, so that every `continue` below can leave it there.
+    // It is taken out again if it gets shared, or is to stay undecided.
     file.local_tables.push_back(name);
     if (choices.except.has(name) || !(options.tables.given.empty() || options.tables.has(name)))
       continue;
@@ -677,6 +689,8 @@ result<std::string> draft_adoption(adopt_options& options, both_sides& sides, fi
   if (rights.writers.size() > 1 && std::ranges::any_of(tables, [](const auto& table) {
         return !table.sql.serial.empty();
       })) {
+    // The step leaves room for writers that come later. This node is the first of the writers,
+    // and so has the offset 1.
     ranges = {rights.writers.size() <= 10 ? 10u : 100u, rights.writers};
     file.range = {ranges.step, 1};
     found.notes.push_back("each writer generates every " + std::to_string(ranges.step)
@@ -709,6 +723,7 @@ result<void> check_kafka_options(const adopt_options& options) {
 }
 
 outcome adopt(adopt_options options, const invocation& args) {
+  // Planning changes the options, so a second attempt needs a copy of the original ones.
   auto with_triggers = options;
   auto& file = options.file;
   if (options.contract.empty()) {
@@ -749,6 +764,7 @@ outcome adopt(adopt_options options, const invocation& args) {
   if (needs_triggers(options, sides.planned, with_triggers))
     return adopt(std::move(with_triggers), args);
   std::vector<std::string> invalid_rows;
+  // A `read_grant` means that we may not read the table yet.
   for (const auto& binding : sides.planned.tables)
     if (!file.kafka && binding.contract->name == options.contract
         && binding.table.read_grant.empty()) {
@@ -868,6 +884,7 @@ result<void> watch_firing_triggers(settings& file, both_sides& sides, const cons
   const auto only_receives = [](const table_settings& table) {
     return table.way == direction::receive;
   };
+  // The first plan only shows which triggers fire. The second one finds its obstacles again.
   findings first;
   TALLYMESH_CHECK(allowed.plan_with(file, sides, first));
   if (std::ranges::any_of(sides.planned.tables, &table_binding::fires_triggers)
@@ -928,6 +945,7 @@ result<std::string> why_contract_needs_triggers(std::span<const table_settings> 
 }
 
 outcome join_contract(join_options options, const invocation& args) {
+  // Planning changes the options, so a second attempt needs a copy of the original ones.
   auto with_triggers = options;
   auto& file = options.file;
   TALLYMESH_TRY(const auto rule,
@@ -949,6 +967,7 @@ outcome join_contract(join_options options, const invocation& args) {
   file.joined.push_back(contract->name);
   const auto earlier_tables = file.tables.size();
   const auto earlier_range = file.range;
+  // `join` creates the tables that are missing, and does not wait for a migration.
   options.choices.creates = true;
   TALLYMESH_CHECK(follow_contract(file, *contract, account, sides.local, options.choices));
   TALLYMESH_CHECK(options.tables.check_used("--tables"));
@@ -1007,6 +1026,8 @@ outcome join_contract(join_options options, const invocation& args) {
   if (found.obstacles.empty()) {
     TALLYMESH_CHECK(options.write(sides, found));
     add_run_steps(file, planned, found);
+    // `join` creates the missing tables itself, and also the tables tally_*. All other steps of
+    // the set-up are left to `run`.
     if (!created.empty() && planned.grants.empty()) {
       for (const auto& step : planned.set_up) {
         const bool creates_tables = step.action == set_up_step::kind::create_tables
@@ -1073,6 +1094,7 @@ outcome draft(const settings& file, const schema_choices& choices, const invocat
       return make_error(errc::not_found,
                         "the contract " + name
                             + " is not in force yet; see `tally contract status`");
+    // New tables of the database go into the contract that was adopted last.
     TALLYMESH_TRY(const auto tables,
                   draft_changes(file, *contract, client::principal_of(sides.chain.self),
                                 sides.local, choices, name == file.adopted.back()));
@@ -1177,6 +1199,7 @@ outcome accept(settings file, const accept_options& options, const invocation& a
   findings found;
   const auto write = [&]() -> result<void> {
     if (to_toml(file) == to_toml(before)) return {};
+    // The new file is written from the settings, so a person's comments stay only in this copy.
     TALLYMESH_CHECK(
         configs::replace_file(file.path + ".old", before.text)); // it can have comments
     TALLYMESH_CHECK(write_file(file));
@@ -1209,7 +1232,8 @@ outcome accept(settings file, const accept_options& options, const invocation& a
   TALLYMESH_TRY(const auto narrow, check_columns(sides, options.choices.creates, found));
   append(found.notes, narrow);
   auto planned = sides.planned;
-  planned.tables.clear(); // only what is new
+  // `print_findings` is to show only what is new, and not all tables and their notes again.
+  planned.tables.clear();
   planned.notes.clear();
   for (const auto& [table, changes] : planned.schema_changes)
     found.notes.push_back(table + ": " + changes);

@@ -161,14 +161,16 @@ outcome init(init_options options, const invocation& args) {
   if (std::filesystem::exists(file.path))
     return make_error(errc::conflict, file.path + " exists; edit it, or remove it first");
   TALLYMESH_TRY(file.tables, tables_of(options));
-  for (const auto& table : file.tables) // before an account is added for them
+  // The names are checked now, so that no account is added for a file that is invalid.
+  for (const auto& table : file.tables)
     TALLYMESH_CHECK(table_name::from_text(table.chain));
   if (options.reads_log) file.capture = capture_method::log;
   file.has_state_in_database =
       options.reads_log && std::ranges::any_of(file.tables, &table_settings::receives);
   TALLYMESH_CHECK(options.complete());
   if (file.writes_kafka()) return init_topics(options, args);
-  // We connect first, before a password could get into the file.
+  // We connect first. That refuses a connection with a password, which must not get into the
+  // file.
   TALLYMESH_TRY(auto sides, both_sides::connect(file));
   if (file.kafka) {
     TALLYMESH_TRY(const auto objections, kafka::objections_to(sides.local.topics(), file.tables,
@@ -344,11 +346,12 @@ result<status> examine_database(const settings& file, both_sides& sides,
   return now;
 }
 
-/// `now`: what a process that has just finished has found.
+/// `now`: the status that `run --once` has just found. Without it, the database is examined.
 outcome show_status(const settings& file, std::optional<status> now, const invocation& args) {
   TALLYMESH_TRY(auto node, connect_gateway(file));
   auto evidence = observe_process(file, node);
   auto& view = evidence.process;
+  // The node has `run --once` as stopped by now, but we know that it has finished its work.
   if (now) view = {process_state::finished, {}, view.head};
   if (file.files || file.writes_kafka()) {
     evidence.sending_lag_ms = 0;
@@ -362,6 +365,7 @@ outcome show_status(const settings& file, std::optional<status> now, const invoc
   } else {
     TALLYMESH_TRY(now, examine_database(file, sides, evidence));
   }
+  // If tables receive but the database has no height yet, the lag stays unknown.
   if (const auto tables = received_tables(file); now->height || tables.empty())
     evidence.receiving_lag_ms =
         receiving_lag_ms(sides.chain, view, tables, now->height.value_or(0));
@@ -447,6 +451,7 @@ result<selection> selection_of(const decision_options& options) {
                     .chain_deletes = options.deletes};
   if (options.side.empty()) return entries;
   TALLYMESH_TRY(const auto source, choice_in<side>("--from", options.side));
+  // `--from` keeps only the deletes of that side.
   (source == side::chain ? entries.local_deletes : entries.chain_deletes) = false;
   return entries;
 }
@@ -598,6 +603,8 @@ outcome carry_out(const settings& file, const decision_options& options, decisio
                                options.overwrites ? decision::overwrite : choice, confirmed));
   }
   const auto count = done.changes + held, later = done.removed.dependents;
+  // A decision about the chain's deletes does not apply to every row that others refer to
+  // (R2.5). If it has changed nothing, we say why such a row still waits.
   if (count == 0 && entries.chain_deletes && !entries.all) {
     TALLYMESH_TRY(const auto now, read_status(local, nullptr, /*with_finished=*/false));
     for (const auto& stuck : now.stuck_rows)
@@ -730,6 +737,8 @@ struct verify_options {
   bool accepts = false, is_confirmed = false;
 };
 
+/// Records a comparison that has found nothing, for a table that cannot be compared. Its open
+/// erasures can no longer be proven either, and so count as kept (R4.9).
 result<void> end_suspicion(local_database& local, const std::string& table) {
   TALLYMESH_CHECK(give_up_erasures(local, table, erasure_stage::present));
   TALLYMESH_CHECK(local.change_table(table, table_events::comparison_began{}));
@@ -1010,7 +1019,8 @@ outcome remove(const settings& file, const remove_options& options, const invoca
   const auto check = node ? origin_check::open(file, local, *node) : node.error();
   const bool has_report = check && check->verify_origin();
   TALLYMESH_TRY(auto state, local.state());
-  // The slot can have outlived the file of the state.
+  // The slot can have outlived the file of the state. Its name follows from the instance, which
+  // can be derived again for a log.
   if (file.reads_log() && !state.is_set_up()) {
     TALLYMESH_TRY(const auto self, node ? node->whoami() : node.error());
     state.instance = new_instance(file, self);
@@ -1026,6 +1036,7 @@ outcome remove(const settings& file, const remove_options& options, const invoca
                                     + "; the offsets stay on the chain"});
   else if (file.reads_log())
     steps = plan_log_removal(local.sql(), state, catalog.log);
+  // Without tables, this plans to remove all triggers that make tables read-only.
   append(steps, plan_write_guards(local.sql(), catalog, {}));
   if (!file.has_state_file())
     append(steps, plan_removal(file, local.sql(), state, catalog, options.with_mirrors));

@@ -34,6 +34,7 @@ result<both_sides> both_sides::open(const settings& file) {
 }
 result<both_sides> both_sides::open_ready(const settings& file) {
   TALLYMESH_TRY(auto sides, open(file));
+  // A problem of single tables stops the command only if no other table is left (R2.9).
   if (const auto& planned = sides.planned; planned.is_stopped() || planned.tables.empty())
     if (const auto problem = planned.why_incomplete(file.path); !problem.empty())
       return make_error(errc::bad_config, problem);
@@ -50,6 +51,8 @@ result<void> both_sides::make_plan(const settings& file) {
   TALLYMESH_TRY(const auto check, origin_check::open(file, local, chain.node));
   auto is_original = check.verify_origin();
   if (is_original) is_original = check_log_is_original(file, planned, local, chain);
+  // `bad_config` means that this database is a copy. That becomes a problem of the plan, so
+  // that `check` and `status` can show it.
   if (!is_original && is_original.error().code != errc::bad_config) return is_original.error();
   if (!is_original)
     planned.problems.push_back(
@@ -160,6 +163,8 @@ result<settings> write_file(settings file) {
     *path = absolute_or_empty(*path);
   for (auto& table : file.tables)
     table.map = absolute_or_empty(table.map);
+  // The token's file is named relative to the settings. Parsing the text checks it before
+  // anything is written, and gives us the path of that file.
   if (!file.mesh.token.empty())
     file.token_file = std::filesystem::path(file.path).filename().replace_extension(".token");
   if (file.kafka) file.kafka->properties_file = absolute_or_empty(file.kafka->properties_file);

@@ -20,6 +20,7 @@ struct both_sides {
   plan planned{};
   table_event_list assumed{}; ///< see survey_and_plan
 
+  /// Only connects. `open` also makes the plan, for which the node must have a quorum.
   static result<both_sides> connect(const settings& file);
   static result<both_sides> open(const settings& file);
   /// For commands that need the tables loaded. Some of them can be blocked.
@@ -42,7 +43,8 @@ struct file_options {
   void declare_with_kafka(command& to);
   void declare_acknowledging(command& to);
   void declare_mesh(command& to);
-  /// Errors: bad_config, and those of find_gateway.
+  /// Derives the rest of `file` from the options: its name, its Kafka and its node. Errors:
+  /// bad_config, and those of find_gateway.
   result<void> complete();
   /// For a new file. `subject`: what it shares, for the name of its account.
   result<void> prepare_account(const std::string& subject, chain_view& chain);

@@ -75,6 +75,7 @@ std::vector<std::string> written_objects(const std::vector<std::string>& names) 
   std::vector<std::string> written;
   for (const auto& table : files::tables_among(names)) {
     const auto folder = table + "/";
+    // Only the names of the declarations matter here, so they need no schema.
     const auto declarations = declarations_of({}, table, "");
     for (const auto& name : names)
       if (name.starts_with(folder)

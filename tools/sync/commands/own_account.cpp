@@ -71,6 +71,7 @@ result<void> own_account::prepare(const gateway_options& administrator,
                                   const std::string& new_name, chain_view& chain) {
   administrator_.reset();
   const auto gateway = find_gateway(administrator);
+  // If the file runs with an administrator's account, it needs no scopes.
   if (!gateway || (new_name.empty() && chain.self.admin)) return {};
   client::connection node(gateway->target);
   const auto caller = node.whoami();
@@ -86,6 +87,7 @@ result<void> own_account::prepare(const gateway_options& administrator,
     future.admin = false;
     future.roles.clear();
   }
+  // The plan is made with wide scopes. `grant` later gives only those that it needs.
   future.scopes = {"decrypt", "write"};
   administrator_ = gateway->target;
   name_ = future.name;

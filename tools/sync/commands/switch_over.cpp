@@ -53,6 +53,7 @@ result<contract_set> written_alone(const settings& file, chain_view& chain) {
   TALLYMESH_CHECK(head_height(chain.node, /*is_latest=*/true));
   TALLYMESH_CHECK(chain.refresh());
   const auto account = client::principal_of(chain.self);
+  // A dropped table has no writers at all.
   const auto is_ours = [&](const contracts::table& declared) {
     return declared.is_dropped
            || (covered_in_part(declared.storers, account.actor())
@@ -90,6 +91,7 @@ struct rehearsal {
     TALLYMESH_TRY(auto connected, both_sides::connect(file));
     rehearsal rehearsed{std::move(connected)};
     TALLYMESH_CHECK(rehearsed.sides.chain.refresh());
+    // Where the options of the command name no node or mesh, those of the file apply.
     auto administrator = options.administrator;
     if (administrator.node.empty()) administrator.node = file.mesh.node;
     if (administrator.mesh == gateway_options().mesh) administrator.mesh = file.mesh.mesh;
@@ -173,6 +175,8 @@ result<both_sides> reach(const settings& file, milestone goal) {
     if (failures == max_failures) return now.error();
     if (!now) continue;
     if (now->empty()) return sides;
+    // Progress is any change of what is missing. A load can take long without one, and so
+    // counts too.
     if (*now != missing || process.state == process_state::loading)
       last_progress = steady::now();
     missing = *now;
@@ -304,6 +308,7 @@ result<settings> as_receiver(settings file, const contract_set& contracts) {
     }
   move_contracts(contracts, file.adopted, file.joined);
   if (std::ranges::none_of(file.tables, &table_settings::sends)) {
+    // `triggers` is the default, and creates none for tables that only receive.
     file.capture = capture_method::triggers;
     file.has_state_in_database = false;
   }
@@ -327,6 +332,8 @@ bool has_former_columns(const settings& file, const sync_state& state) {
 /// the file of the state. That file goes last, because it has the name of the slot.
 result<void> remove_log(settings file) {
   std::error_code absent;
+  // The file no longer says that it has read the log, so we restore these settings in our copy.
+  // If there is a file of the state, the log had its state there.
   file.capture = capture_method::log;
   file.has_state_in_database = !std::filesystem::exists(file.state_path(), absent);
   TALLYMESH_TRY(auto sides, both_sides::connect(file));
@@ -362,6 +369,7 @@ result<void> remove_log(settings file) {
                                             stays_named ? remains::rows : remains::nothing));
     if (!note.empty()) std::cerr << printable(note) << '\n';
   }
+  // "-wal" and "-shm" are files of SQLite, and "-tally" is the file of the process lock.
   for (const auto* suffix : {"-wal", "-shm", "-tally", ""})
     std::filesystem::remove(file.state_path() += suffix, absent);
   return {};
@@ -394,6 +402,8 @@ result<name_list> stop_writing(settings file, const settings& receiver,
 outcome hand_over(const settings& file, const switch_options& options, const invocation& args) {
   TALLYMESH_TRY(auto sides, both_sides::open(file));
   TALLYMESH_TRY(const auto contracts, written_alone(file, sides.chain));
+  // After a hand-over and its vote, we write no contract any more, and the tables are
+  // read-only. Repeating the command then is no error.
   if (contracts.empty() && std::ranges::none_of(file.tables, &table_settings::is_read_only))
     return make_error(errc::conflict, "this database is not the only writer of any contract in "
                                           + file.path + ", so it has nothing to hand over");
@@ -409,6 +419,8 @@ outcome hand_over(const settings& file, const switch_options& options, const inv
   TALLYMESH_CHECK(next_versions(file, sides, contracts, successor));
   TALLYMESH_CHECK(check_nothing_is_stuck(file, sides.local));
   TALLYMESH_TRY(const auto state, sides.local.state());
+  // After an interrupted hand-over, the tables are read-only already. An early comparison would
+  // then prevent no outage, and `stop_writing` compares them anyway.
   if (sides.planned.is_loaded(state)
       && std::ranges::none_of(file.tables, &table_settings::is_read_only))
     TALLYMESH_CHECK(check_equal(file, sides, contracts));
@@ -466,6 +478,8 @@ result<rehearsal> choose_capture(settings& file, bool has_capture,
   if (const auto why = why_log_is_unusable(log, /*is_set_up=*/false);
       rehearsed.obstacles.empty() && why)
     rehearsed.obstacles.push_back(why->text);
+  // Unless a person has asked for the log, we fall back on triggers if anything is in its way.
+  // A file that goes row by row needs triggers too.
   if (options.capture.empty() && !(rehearsed.obstacles.empty() && file.is_atomic))
     return rehearsal::of(file, options);
   file = std::move(with_log);
@@ -498,6 +512,8 @@ outcome take_over(const settings& file, const switch_options& options, const inv
   auto writer = file;
   for (auto& table : writer.tables)
     if (concerns(contracts, table)) {
+      // The only writer has nothing to receive, except that tally_history is filled from the
+      // chain. And the chain cannot win a conflict in a table that only sends.
       table.way = table.keeps_history ? direction::both : direction::capture;
       table.is_read_only = false;
       if (table.on_conflict == conflict_rule::chain) table.on_conflict = conflict_rule::wait;
@@ -514,7 +530,10 @@ outcome take_over(const settings& file, const switch_options& options, const inv
   name_list notes;
   TALLYMESH_CHECK(rehearsed.grant_scopes(writer, notes));
 
-  if (writer.adopted != file.adopted) { // R9.3
+  // R9.3. If the file has adopted the contracts already, this database sends, and has nothing
+  // to catch up on. The command is then repeated, or cancels a hand-over that had only made the
+  // tables read-only.
+  if (writer.adopted != file.adopted) {
     TALLYMESH_TRY(sides, reach(file, milestone::in_sync));
     TALLYMESH_CHECK(check_equal(file, sides, contracts));
     if (!file.reads_log()) TALLYMESH_CHECK(remove_log(file)); // after an interrupted hand-over

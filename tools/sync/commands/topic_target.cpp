@@ -47,6 +47,7 @@ void print_topics(const settings& file, const invocation& args) {
 
 outcome init_topics(file_options& options, const invocation& args) {
   auto& file = options.file;
+  // This refuses invalid settings before an account is added for them.
   TALLYMESH_CHECK(parse_settings(to_toml(file), file.path));
   TALLYMESH_TRY(auto node, connect_gateway(file));
   chain_view chain(std::move(node));
@@ -87,6 +88,7 @@ outcome show_topics_status(const settings& file, chain_view chain, health_eviden
   for (const auto& topic : stored ? topics_of(file) : std::vector<std::string>()) {
     const auto& cursor = stored->topics[topic];
     const bool has_snapshot = !cursor.event_id.empty();
+    // An empty optional is less than any height, so `lowest_height` stays empty once it is.
     lowest_height =
         has_snapshot ? std::min(lowest_height, std::optional(cursor.height)) : std::nullopt;
     topics.push_back(

@@ -11,8 +11,9 @@ public:
   trial(const settings& file, local_database& local, plan& planned)
       : file_(file), local_(local), sql_(local.sql()), plan_(planned) {}
 
-  /// Where definitions cannot be rolled back, each step has statements that must fail, but not
-  /// for the lack of a right.
+  /// MariaDB and MySQL cannot roll definitions back, so the steps cannot be tried. Each has
+  /// probes in their place: statements without an effect, which are forbidden if the step is.
+  /// Any other error of a probe means nothing.
   result<void> run_probes() {
     for (const auto& step : plan_.set_up)
       for (const auto& probe : step.probes)
@@ -44,6 +45,8 @@ public:
   }
 
 private:
+  /// Takes out the statements that begin and commit a transaction, because the step is to run
+  /// within ours. These are all that `atomically` returns without work.
   statements within_transaction(statements all) const {
     for (const auto& statement : sql_.atomically({}))
       std::erase(all, statement);
@@ -83,6 +86,7 @@ private:
 } // namespace
 
 result<void> try_set_up(const settings& file, local_database& local, plan& planned) {
+  // While grants are missing, the plan says so already, and a trial would only be refused.
   if (file.kafka || !planned.grants.empty()) return {};
   trial attempt(file, local, planned);
   if (local.sql().fill("begin_trial").empty()) return attempt.run_probes();

@@ -27,14 +27,19 @@ result<erased_row> order_in(const json::value& row) {
 
 } // namespace
 
-/// The order names only the last row of its key. Another one is covered if it had ended there
-/// before, and not if it has got the key since.
+/// An order names only the last row of its key. It also covers an earlier row that had ended
+/// under that key, but not a row that has got the key after the order.
 result<bool> covers(chain_view& chain, const erased_row& order, const std::string& identity) {
   if (identity.empty() || identity == order.scope.identity) return true;
+  // An order without a position comes from `reopen`, and concerns only its own row. An identity
+  // begins with the height at which its row was created.
   if (!order.position || !order.scope.covers(identity) || number_in(identity) > order.height)
     return false;
   TALLYMESH_TRY(const auto* declared, chain.table(order.key.table));
   if (declared == nullptr) return true;
+  // An older row can have moved to this key after the order. So we look for a change of it
+  // under the key before the order, back to the block that has created it. If we cannot read
+  // any history, the row counts as covered.
   bool has_history = false, is_found = false;
   TALLYMESH_CHECK(each_change(
       chain.node, *declared, order.key, order.height, [&](const api::row_change& change) {
@@ -259,12 +264,16 @@ result<whereabouts> erased_rows::locate(erased_row& row, const table_binding& bi
   std::optional<api::row_change> newest, of_row, of_anyone;
   const auto note_change = [&](const api::row_change& change) {
     if (is_followed && change.height <= row.height) return false;
+    // The change that the order itself has made can have our account as its author. But it has
+    // not come from the local table, so it counts like the change of a partner.
     const bool is_of_order =
         change.height == row.height && !change.new_key
         && (change.anonymises || (change.erased && change.action == "delete"));
     const bool is_own = change.author == chain_.self.account && !is_of_order;
     if (!is_own && change.height > through) return true;
     if (!of_anyone) of_anyone = change;
+    // We skip our own changes if the outbox shows them, and those of others if the table does
+    // not receive them.
     if (is_own ? is_followed : !receives) return true;
     if (!newest) newest = change;
     if (change.identity == row.scope.identity) of_row = change;
@@ -279,18 +288,23 @@ result<whereabouts> erased_rows::locate(erased_row& row, const table_binding& bi
     // after the order.
     TALLYMESH_CHECK(each_change(chain_.node, *binding.declared, row.local_key,
                                 std::max(through, row.height), note_change));
-    // A partner's change rewrites all shared columns, but a local change leaves them as they
-    // are.
+    // If this database has given the row a new key since the order, we go on under that key,
+    // because the local row has taken its values along. We need not follow a move by a partner,
+    // because applying that rewrites all shared columns.
     if (of_row && of_row->new_key && of_row->height >= row.height
         && !(of_row->erased && row.is_whole()) && of_row->author == chain_.self.account)
       next = key_of(binding, of_row->new_key->json);
   }
-  if (!newest) { // a load sends no row that the chain has already
+  // The history has no change that the table has sent or received. The table can have the row
+  // all the same, because a load sends no row that the chain has already.
+  if (!newest) {
     const bool has_other_row = of_anyone && of_anyone->identity != row.scope.identity;
     return row.scope.is_earlier_key && !is_followed && has_other_row ? elsewhere : here;
   }
   TALLYMESH_TRY(const bool is_covered, covers(chain_, row, newest->identity));
   if (!is_covered) return elsewhere;
+  // The row counts as deleted only if this database has sent that delete. A delete in the block
+  // of the order can be the erasure itself.
   if (newest->action != "delete" || newest->author != chain_.self.account
       || newest->height == row.height)
     return here;

@@ -125,6 +125,9 @@ private:
             row.written.insert(found);
       }
       if (!change.before && change.after) inserted.insert(change.after->key);
+      // If triggers capture by name, they can have captured an insert and its delete while the
+      // names were swapped. Both then have the same private value, and no present row is left
+      // to show that it was never written to this column.
       if (change.is_delete() && change.before && inserted.contains(change.before->key)
           && local_.sql().traits.captures_by_name)
         why_undecidable_ = "a row has come and gone meanwhile";
@@ -188,6 +191,8 @@ private:
       ++changes;
       return changes < max_past_changes;
     };
+    // Even if no value needs an explanation, we ask for a row to which nothing was written.
+    // Only its history shows whether it counts among `known_rows_`.
     if (row.written.empty() || find_unwritten() != row.seen.end()) {
       const auto done = each_change(chain_.node, *binding_.declared, key, UINT64_MAX, visit);
       if (!done && !needs_archive(done.error())) return done.error();

@@ -49,7 +49,8 @@ result<bool> eraser::advance(std::chrono::milliseconds time) {
   TALLYMESH_TRY(auto open, rows_.read(ours_.sql().fill("is_open_erasure")));
   if (open.empty()) return false;
   TALLYMESH_TRY(const auto state, local_.state());
-  // Orders that wait for a person can be many, and must not delay the others.
+  // Orders that wait for a person can be many, and must not delay the others, so they go last.
+  // Within both groups, we begin after the order at which the last call ran out of time.
   std::ranges::stable_sort(open, {}, [&](const erased_row& row) {
     return std::pair(!row.problem.empty(), row.number <= last_examined_);
   });
@@ -60,6 +61,7 @@ result<bool> eraser::advance(std::chrono::milliseconds time) {
     const auto before = std::tuple(row.stage, row.local_key, row.problem);
     row.problem.clear();
     const auto examined = examine(row, state);
+    // After `overloaded`, such as from a lock, the order stays open for the next call.
     if (!examined && examined.error().code != errc::overloaded) return examined.error();
     const bool is_gone = examined && *examined;
     TALLYMESH_CHECK(purge_undo(row, plan_.of_local(row.local_table)));
@@ -98,9 +100,12 @@ result<bool> eraser::advance(std::chrono::milliseconds time) {
 result<bool> eraser::examine(erased_row& row, const sync_state& state) {
   using enum erasure_stage;
   const auto* binding = plan_.of_local(row.local_table);
+  // A table that has a problem has no binding either, but its rows are still there.
   if (binding == nullptr && !row.local_table.empty()
       && std::ranges::count(plan_.problems, row.local_table, &problem::table) > 0)
     return stays(row, row.stage, row.local_table + " is blocked; see `tally sync check`");
+  // Without a table, or without a key in it, there is no local row to look for. The source must
+  // purge its own stores all the same.
   if (binding == nullptr || binding->rules.is_keyless) {
     TALLYMESH_TRY(const auto trail, source_.follow(row, whereabouts::here));
     if (trail.state == finding::unsettled) return false;
@@ -138,13 +143,17 @@ result<eraser::observation> eraser::inspect_row(const erased_row& row,
                                                 local_database& local,
                                                 const sql_fragment& lock) {
   const auto found = read_local_row(local, binding, row.local_key, lock);
+  // `refused` means that the key does not fit its columns, and `ambiguous` that the database
+  // has found a row with another key. In both cases, no row has this key.
   if (!found && found.error().code != errc::refused) return found.error();
   observation seen{row.local_key};
   if (!found || found->state == local_row::presence::absent
       || found->state == local_row::presence::ambiguous)
     return seen;
   auto values = found->values;
-  for (const auto* shared : binding.columns()) // one that does not fit its field is a value too
+  // A value that does not fit its field is missing in `values`, but must go too. A dummy stands
+  // for it.
+  for (const auto* shared : binding.columns())
     if (find(values, shared->field->name) == nullptr)
       put(values, shared->field->name, value_list{true});
   seen.values = row.erased_values(binding, values);
@@ -161,6 +170,7 @@ result<bool> eraser::examine_mirror(erased_row& row, const table_binding& bindin
   TALLYMESH_TRY(const auto seen, inspect_row(row, binding, local_));
   if (!seen.values || (!row.is_whole() && seen.values->empty())) return true;
   TALLYMESH_TRY(const auto where, rows_.locate(row, binding));
+  // If `locate` has found a new key, the row must be read there, which the next call does.
   if (row.local_key != seen.key) return false;
   if (where == whereabouts::elsewhere && (!plan_.keeps_lost_rows || row.scope.is_earlier_key))
     return true;
@@ -204,7 +214,9 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
   // Behind Kafka we cannot read the table. A dummy stands for the values that its events show.
   if (plan_.log.is_kafka && trail.has_values) seen.values = value_map{{"", true}};
   const bool is_logged = binding.is_logged(row.local_key);
-  // Only the outbox shows that a row under the key of the deleted one is new.
+  // The local row is not the erased one in these cases, so its values do not matter. After a
+  // delete, that holds only if the outbox or Kafka's events would have shown the row's return.
+  // With the log of a database, we still look at the values of a row under that key.
   if (where == whereabouts::elsewhere || row.stage == replaced
       || (row.stage == deleted && (!is_logged || plan_.log.is_kafka)))
     seen.values.reset();
@@ -222,6 +234,8 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
         row, present,
         request_to_application(row, binding)
             + (plan_.log.is_kafka ? "; if that is done, run `tally sync verify`" : ""));
+  // The log can still bring a change of the row, so what we have seen counts only if a later
+  // call sees the same.
   if (is_logged
       && (!earlier || earlier.mapped().key != seen.key
           || earlier.mapped().values != seen.values)) {
@@ -229,11 +243,14 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
     observations_[row.number] = std::move(seen);
     return false;
   }
+  // A row that is erased as a whole goes also if all its values are blank.
   if (has_values || (seen.values && row.is_whole() && may_write)) {
     TALLYMESH_TRY(const bool is_purged, purge_table(row, binding, seen));
     if (!is_purged) return false;
   }
   if (is_in_table) return examine_unshared_columns(row, binding);
+  // The values are gone if we have seen the row without them, or know how it has left its key.
+  // What remains is a row that is simply missing.
   if (seen.values || where != whereabouts::here || row.stage == replaced
       || row.stage == deleted)
     return true;
@@ -251,6 +268,8 @@ result<bool> eraser::examine_absence(erased_row& row, const table_binding& bindi
     return stays(row, lost,
                  "it can be among the rows of " + binding.settings.local
                      + " that differ from the chain; see `tally sync verify`");
+  // A row under another key would show as a difference. So we wait for the comparison of a
+  // suspected table, and for the initial load.
   if (!verified.suspicion.empty() || (!verified.comparing.empty() && verified.skipped.empty())
       || (binding.settings.sends() && table.sending != sending_phase::live))
     return stays(row, lost);
@@ -294,7 +313,9 @@ result<bool> eraser::examine_unshared_columns(erased_row& row, const table_bindi
 /// again, and nothing changes unless it still has these values.
 result<bool> eraser::purge_table(erased_row& row, const table_binding& binding,
                                  const observation& seen) {
-  if (binding.receives) { // the applier has its own way with a row that others refer to
+  // If other rows refer to the row, the applier has tried to erase it already, and the inbox
+  // has the outcome. An emptied row has no shared value any more, and counts as erased (R4.2).
+  if (binding.receives) {
     TALLYMESH_TRY(const auto inbox,
                   ours_.select("inbox_rows_of_keys",
                                {{"keys", ours_.sql().key_list(std::array{seen.key})}}));
@@ -344,7 +365,8 @@ result<bool> eraser::purge_table(erased_row& row, const table_binding& binding,
                  "other rows refer to it, and these columns take no other value: "
                      + written.not_cleared.begin()->second);
   if (!binding.is_logged(seen.key)) return true;
-  // The log brings our change, which takes the place of a held one.
+  // We have written a row that this database sends, so the log will bring our change, which
+  // takes the place of a held one. An anonymised row is examined again after that.
   if (!row.is_whole()) return false;
   TALLYMESH_CHECK(
       ours_.execute("release_erased_row", {{"key", ours_.sql().text(seen.key.to_text())}}));
@@ -373,6 +395,8 @@ result<void> eraser::purge_undo(const erased_row& row, const table_binding* bind
       if (removed == 0) continue;
       arguments.emplace_back("old_row", sql.text(exact_json(*values)));
     }
+    // The second argument is there only if single values were removed. Otherwise, or if no
+    // value is left, the whole copy goes.
     TALLYMESH_CHECK(arguments.size() > 1 && !values->empty()
                         ? ours_.execute("replace_copy_values", arguments)
                         : ours_.execute("delete_copy", arguments));
@@ -396,6 +420,8 @@ result<void> eraser::purge_records(const erased_row& row) {
 /// SQLite overwrites what we delete, but its write-ahead log has the earlier pages. False if a
 /// reader still needs them.
 result<bool> eraser::purge_old_pages() {
+  // SQLite's triggers keep old rows in tally_replaced. In other databases, both sections are
+  // empty.
   if (!plan_.reads_log()) TALLYMESH_CHECK(ours_.execute("forget_trigger_values"));
   if (ours_.sql().fill("forget_old_pages").empty()) return true;
   const auto done = ours_.select("forget_old_pages");
@@ -406,7 +432,10 @@ result<bool> eraser::purge_old_pages() {
 /// The chain takes one confirmation for all orders of an operation. So it is sent when none of
 /// them is open, and says `kept` if the row of any order was kept.
 result<void> eraser::confirm(copy_registration& copy) {
-  // Behind Kafka, a new or old state cannot see again what has ended the confirmed orders.
+  // Behind Kafka, an order ends with an event, which is read only once. A state file that is
+  // new or was restored would wait in vain for the events of orders that this copy has
+  // confirmed. So an order up to `settled_height` is forgotten if the register no longer awaits
+  // it. We read that height first, so that `awaited` covers all these orders.
   TALLYMESH_TRY(const auto settled_height, plan_.log.is_kafka ? rows_.read_new_orders() : 0);
   TALLYMESH_TRY(const auto awaited, copy.open_erasures(chain_));
   if (!awaited.empty()) TALLYMESH_CHECK(rows_.read_new_orders());

@@ -33,6 +33,7 @@ result<repairing::inbox_state> read_inbox_state(local_database& local, const row
       const auto rows,
       local.select("inbox_rows_of_keys", {{"keys", local.sql().key_list(std::array{key})}}));
   auto state = repairing::inbox_state::empty;
+  // The key can have several rows in the inbox. One that is rejected decides.
   for (const auto& row : rows)
     if (state != repairing::inbox_state::rejected) state = inbox_state_in(row);
   return state;
@@ -50,6 +51,7 @@ result<void> add_from_local(repair& out, const table_binding& binding,
                                  .is_named = is_named};
   TALLYMESH_TRY(facts.inbox, read_inbox_state(local, differing.key));
   auto row = read_local_row(local, binding, differing.key, "");
+  // `refused` means that the key does not fit its columns, so the table has no such row.
   if (!row && row.error().code != errc::refused) return row.error();
   facts.is_local = row && row->state != applying::local_row::presence::absent;
   const bool has_other_source =
@@ -74,6 +76,8 @@ result<void> add_from_local(repair& out, const table_binding& binding,
   const bool is_delete = action == remedy::remove;
   TALLYMESH_TRY(auto values,
                 is_delete ? key_values(*binding.declared, differing.key) : row->values);
+  // A table that receives has NULL in a field that the account cannot read. To send that would
+  // destroy the value on the chain.
   const auto opaque = opaque_fields(*binding.declared, binding.account, values);
   std::erase_if(values, [&](const auto& field) {
     return binding.receives && field.second.is_null() && opaque.contains(field.first);
@@ -150,7 +154,9 @@ result<repair> plan_repair(const comparison& compared, side source,
     if (!takes_all && !selected.contains(differing.key)) continue;
     if (differing.type != difference::kind::only_chain)
       TALLYMESH_CHECK(check_no_erased_row_is_sent(erasures, binding));
-    // L9: only the log may send a logged row.
+    // L9: only the log may send a logged row. So the repair gets no entry, and only names the
+    // row in `logged`. A table without a key is named as a whole, by an empty `hex`, and can be
+    // sent only from a snapshot.
     const bool is_logged = binding.is_logged(differing.key);
     const bool needs_snapshot = binding.rules.is_keyless || differing.key.empty();
     if (is_logged && source == side::local && (!needs_snapshot || has_snapshots(planned))) {

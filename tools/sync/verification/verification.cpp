@@ -8,8 +8,10 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
-/// A short name for each difference. A table that is only captured does not get what others
-/// change, so `with_others` can leave that out.
+/// A short name for each difference, which changes with the contents of its rows. A table that
+/// only sends does not get what others change, so without `with_others` these rows are left
+/// out. A digest of values would confirm a guess of them. So it has a prefix by which an
+/// erasure finds and removes it.
 std::vector<std::string> marks_of(const comparison& compared, bool with_others) {
   std::vector<std::string> marks;
   for (const auto& found : compared.differences)
@@ -27,7 +29,8 @@ std::string mark_of_all(const std::vector<std::string>& marks) {
          + hash(digest_kind::record, as_bytes(joined(marks))).short_hex();
 }
 
-/// For verification::accepted. Very many differences are accepted only as a whole.
+/// For verification::accepted. Very many differences are accepted only as a whole. A later
+/// comparison counts them with or without the rows of others, so both lists get a mark.
 std::string accepted_text(const comparison& compared) {
   constexpr std::size_t max_marks = 2000;
   const auto all = marks_of(compared, /*with_others=*/true);
@@ -50,6 +53,8 @@ std::string still_skipped(const comparison& compared, const std::string& earlier
   constexpr std::size_t max_keys = 500;
   const std::string too_many = "*";
   std::vector<std::string> keys;
+  // `earlier` is empty for the first comparison since the suspicion. After `too_many`, we do
+  // not know which rows were skipped, so any can have been.
   for (const auto& key : compared.skipped)
     if (earlier.empty() || earlier == too_many
         || earlier.find("(" + key.hex + ")") != earlier.npos)
@@ -71,6 +76,8 @@ result<comparison> compare_and_record(const table_binding& binding, const plan& 
   TALLYMESH_TRY(const auto log, open_logged_table(binding, planned, local, chain));
   options.log = log.get();
   TALLYMESH_TRY(auto compared, compare(binding, planned, local, chain, options));
+  // `comparison_began` has moved a suspicion into `comparing`. If no row differs,
+  // `accepted_text` is empty, and so forgets what a person has accepted earlier.
   const bool is_suspected = !before.comparing.empty();
   table_events::comparison_ended ended{
       .accepted = options.accepts || compared.differences.empty()
@@ -85,7 +92,8 @@ result<comparison> compare_and_record(const table_binding& binding, const plan& 
       count_unaccepted(marks_of(compared, is_suspected || before.differences > 0),
                        ended.accepted.value_or(now.table(name).verified.accepted));
   const auto record = [&]() -> result<void> {
-    // L5: with one writer, the database is right.
+    // L5: a row that is sent from a log has one writer, so the database is right. If the
+    // capture may have been bypassed, the differences are repaired without a person.
     if (binding.sends_by_log && has_snapshots(planned) && !binding.rules.is_keyless
         && ended.differences > 0 && before.comparing == bypass_suspicion)
       TALLYMESH_CHECK(local.change_table(name, table_events::repair_needed{}));
@@ -137,6 +145,9 @@ std::vector<const table_binding*> tables_to_compare(const settings& file, const 
     const auto& verified = table.verified;
     const auto last_ms = verified.compared_ms > 0 ? verified.compared_ms : table.shared_ms;
     const bool is_time = now_ms >= last_ms + retry_ms;
+    // A comparison that has skipped rows leaves its table in `comparing`, and is repeated at
+    // once. But while changes are stuck, it would skip the same rows again, so it then waits
+    // for `retry_ms`.
     const bool has_cause =
         !verified.suspicion.empty()
         || (!verified.comparing.empty() && (is_time || !is_stuck || verified.skipped.empty()))

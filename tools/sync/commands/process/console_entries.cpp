@@ -64,6 +64,8 @@ step_fields fields_of_step(const contracts::table& declared, const json::value& 
   if (row != nullptr && row->is_object())
     for (const auto& [name, content] : row->get_object())
       fields[std::string(name)].ours = content;
+  // A long value is expected only by its digest. An empty object stands for it, as for any
+  // value that is left out.
   if (old != nullptr && old->is_object())
     for (const auto& [name, content] : old->get_object()) {
       const auto digested = contracts::digested_field(name);
@@ -213,6 +215,7 @@ result<void> console_entries::count_dependents(const status& now, local_database
   const auto began = std::chrono::steady_clock::now();
   if (!now.holds_local_changes() || decoder.planned.reads_log() || began < next_count_)
     return {};
+  // No entry has the number 0. It only keeps the list in SQL from being empty.
   std::vector<std::uint64_t> numbers{0};
   for (const auto& stuck : now.stuck)
     numbers.push_back(stuck.number);
@@ -223,6 +226,8 @@ result<void> console_entries::count_dependents(const status& now, local_database
                                          + sql.fill("is_failed_with_numbers",
                                                     {{"numbers", number_list(numbers)}})));
   dependents_.clear();
+  // `with_dependents` also returns the transactions that it is given, so we subtract these.
+  // What is left of the selection without the failed ones are the paused deletes.
   auto paused = open.selected();
   for (const auto& [number, id] : open.failed()) {
     dependents_[number] = open.with_dependents({id}).size() - 1;
@@ -259,7 +264,11 @@ std::vector<api::sync_entry> console_entries::describe(const status& now, local_
                        .time_ms = static_cast<std::int64_t>(stuck.created_ms)});
     if (add_step(entries.back(), stuck, decoder.chain)) described_[id] = entries.back();
   }
-  std::ignore = count_dependents(now, local, decoder); // with too low a number, a discard fails
+  // After an error, the earlier numbers stay. That is safe, because a discard fails if it would
+  // take more than its version says.
+  std::ignore = count_dependents(now, local, decoder);
+  // Only the entries for paused deletes have `rows`, and these share the count under 0.
+  // Negative numbers are those of the inbox, for which none is counted.
   for (auto& entry : entries)
     if (const auto count =
             dependents_.find(entry.rows ? 0 : static_cast<std::uint64_t>(entry.number));
@@ -274,6 +283,8 @@ result<bool> take_decision(const api::sync_choice& request, const status& now,
   const auto choice = enum_named<decision>(request.action).value_or(decision::none);
   if (choice != decision::retry && choice != decision::overwrite && choice != decision::discard)
     return make_error(errc::refused, "this release does not know that action");
+  // A file with held rows reads a log, and has no entries in its outbox. So there a positive
+  // number is one of tally_held.
   TALLYMESH_TRY(const bool is_held, request.number > 0 ? has_held_causes(local) : false);
   if (is_held) return decide_held_request(request, choice, local);
   if (names_deletes(request)) return decide_deletes(request, choice, now, local, decoder);

@@ -113,6 +113,8 @@ result<void> origin_check::claim(const std::function<bool()>& is_stopping) {
       last.sender->state = last_sender::activity::running;
     earlier_age_ms = last.age_ms;
     const auto judged = judge(last);
+    // Only a rival under the same name marks this database as a copy. One with another name
+    // shows that by itself at each start.
     if (judged == origin::copy)
       return last.sender && recorded_.value_or(here_).name == here_.name ? yield_to_rival()
                                                                          : copy_error();

@@ -247,6 +247,8 @@ private:
       TALLYMESH_TRY(plan_, survey_and_plan(file_, local_, chain_));
     }
     TALLYMESH_TRY(const auto state, local_.state());
+    // A database that is set up goes on in spite of problems, as far as it can (R2.9). Only
+    // `run --once` gives up if one concerns the whole database.
     if (!plan_.grants.empty() || (!state.is_set_up() && !plan_.problems.empty())
         || (is_once_ && plan_.is_stopped()))
       return make_error(errc::bad_config, plan_.why_incomplete(file_.path));
@@ -273,9 +275,11 @@ private:
       if (step.action == set_up_step::kind::our_tables)
         TALLYMESH_CHECK(process_lock::extend_to_tables(file_, local_));
     }
+    // A first set-up has only now stored the instance, which the claim needs.
     TALLYMESH_CHECK(claim_origin());
     TALLYMESH_TRY(plan_, survey_and_plan(file_, local_, chain_));
-    // A new table has more to be recorded, and its sequence.
+    // The steps can have created a table. Only a second plan sees that, and records it and sets
+    // up its sequence.
     return is_repeated ? confirm_definitions(plan_, local_, chain_, report)
                        : set_up(/*is_repeated=*/true);
   }
@@ -362,6 +366,8 @@ private:
       TALLYMESH_TRY(const auto round, source_->send());
       TALLYMESH_TRY(const bool has_more, source_->has_unsent(newest));
       load_bar_.reset();
+      // A round without progress ends the loop, unless it was delayed, or the source is still
+      // reading.
       const bool is_idle = !round.has_progress && round.delay.empty();
       if (!has_more || (is_idle && !round.is_reading)) break;
       if (is_idle) source_->wait(min_poll_pause);
@@ -411,6 +417,7 @@ private:
   }
 
   result<void> load_tables(const sync_state& state) {
+    // The other threads copy `account_`, because this thread can refresh `chain_` at any time.
     account_ = chain_.self;
     if (plan_.with_load.empty() && std::ranges::none_of(plan_.tables, &table_binding::receives))
       return {};
@@ -433,6 +440,7 @@ private:
     while (!has_ended_) {
       auto done = applier_->advance(acknowledger_ && acknowledger_->is_behind() ? 0ms : 250ms);
       if (done && acknowledger_) done = acknowledger_->advance(applier_->applied_heights());
+      // `overloaded` is a deadlock or a lock timeout. It needs no new attempt, only a retry.
       if (!done && done.error().code != errc::overloaded) return done;
       if (!done) std::this_thread::sleep_for(lock_retry_pause);
     }
@@ -467,8 +475,10 @@ private:
     TALLYMESH_TRY(newest_plan_, survey_and_plan(file_, local_, chain_));
     next_survey_ =
         version.covers_catalog ? started + 10min : started + 50 * (steady::now() - started);
+    // Only `start` carries out the steps of a plan, so any step needs a new attempt too.
     if (newest_plan_.version != plan_.version || !newest_plan_.set_up.empty())
       return make_error(errc::expired, "contracts, rights or tables have changed");
+    // R8.4: a role that has lost its right to a shared table must lose that to our tables too.
     TALLYMESH_CHECK(
         local_.run_all(file_.has_state_file() ? statements() : local_.sql().limit_readers()));
     return note_fingerprints(local_, newest_plan_);
@@ -483,6 +493,7 @@ private:
         return make_error(errc::expired, "the lost rows are given up");
     }
     if (const auto surveyed = survey_if_due(); !surveyed) {
+      // The version is noted already, so without this the next call would skip the survey.
       next_survey_ = {};
       return surveyed;
     }
@@ -553,7 +564,8 @@ private:
       return is_alone.error();
     }
     TALLYMESH_CHECK(maintain_tables());
-    // A mesh without a quorum takes no confirmation, and the sender reports that.
+    // While the mesh has no quorum, a confirmation fails as unavailable. The sender is then
+    // delayed too, and the report names that, so this is no reason to end the attempt.
     if (const auto erased = erase(500ms);
         !erased && (erased.error().code != errc::unavailable || delay_.empty()))
       return erased.error();
@@ -578,6 +590,7 @@ private:
       news = "tables are unverified" + see_status;
     if (news != last_news_) log_line(news);
     last_news_ = news;
+    // Claiming progress lets the next round begin without a pause.
     return sending::end_round{.has_progress = true, .delay = delay_};
   }
 
@@ -621,6 +634,7 @@ result<void> with_synchronisation(const settings& file, bool is_once,
   }
   synchronisation running(file, std::move(*local), std::move(node), is_once);
   const auto done = work(running);
+  // `expired` is no failure: it only asks for another attempt with a new plan.
   if (done || is_stopping())
     running.report_state(process_state::stopped);
   else if (done.error().code != errc::expired)
@@ -668,6 +682,8 @@ result<void> run_continuously(settings file) {
     if (!has_started && (code == errc::bad_config || code == errc::not_found)) return done;
     if (text != last_failure) log_line(text + (code == errc::expired ? "" : "; trying again"));
     last_failure = text;
+    // The pause doubles while attempts fail quickly, and begins anew after one that has lasted.
+    // A new plan is no failure, and waits only a tenth of it.
     pause = steady::now() - started > 2 * max_retry_pause
                 ? 50ms
                 : std::min<std::chrono::milliseconds>(2 * pause, max_retry_pause);

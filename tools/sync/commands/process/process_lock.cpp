@@ -23,6 +23,7 @@ result<file_descriptor> open_lock_file(local_database& local, int flags) {
   TALLYMESH_TRY(const auto identity, local.sql().identity(local.session()));
   const auto path = identity.name + "-tally";
   file_descriptor opened(::open(path.c_str(), O_RDONLY | O_CLOEXEC | flags, 0644));
+  // `is_taken` passes no flags. For it, a missing file only means that nobody has the lock.
   if (opened || (errno == ENOENT && flags == 0)) return opened;
   return make_error(errc::unavailable, "database: " + path + " cannot be opened");
 }
@@ -35,6 +36,7 @@ public:
     TALLYMESH_TRY(const auto state, local.state());
     const auto scope =
         file.has_state_file() ? "log " + file.name : sql.table("tally_state").text();
+    // The token is the last 16 digits of an operation id, which are random.
     return server_lock(local, state.is_set_up(),
                        {{"scope", sql.quoted("tally sync " + scope)},
                         {"state_table", sql.quoted(sql.table("tally_state").text())},
@@ -53,6 +55,7 @@ public:
     if (was_held) return false;
     TALLYMESH_TRY(const bool is_announced, local_->exists("announce_lock", arguments_));
     TALLYMESH_TRY(const bool has_row, try_take_row());
+    // Another process can have announced its lock since our first look, so we look again.
     TALLYMESH_TRY(const bool is_contended, has_other_holder());
     if (is_announced && has_row && !is_contended) return true;
     TALLYMESH_CHECK(local_->execute("release_lock", arguments_));
@@ -69,6 +72,8 @@ private:
   server_lock(local_database& local, bool is_set_up, sql_arguments arguments)
       : local_(&local), is_set_up_(is_set_up), arguments_(std::move(arguments)) {}
 
+  /// In MariaDB and MySQL, no user can list the locks of others. So a row of tally_state names
+  /// the one that counts, as soon as that table exists.
   bool is_in_table() const {
     return is_set_up_ && local_->session().kind() != database::product::postgresql;
   }
@@ -119,6 +124,7 @@ result<bool> process_lock::is_taken(const settings& file, local_database& local)
   auto& locked = locked_database(file, local);
   if (locks_file(locked)) {
     TALLYMESH_TRY(const auto opened, open_lock_file(locked, 0));
+    // A shared lock fails only if a process has the exclusive one. It ends with `opened`.
     return opened && ::flock(opened.get(), LOCK_SH | LOCK_NB) != 0;
   }
   TALLYMESH_TRY(auto in_server, server_lock::open(file, locked));

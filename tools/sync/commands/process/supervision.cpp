@@ -34,10 +34,13 @@ std::string statement_wait_text() {
 
 [[noreturn]] void exit_after_signal(exit_code code) {
   constexpr auto time_for_work = 5s, time_for_report = 2s;
+  // The wait fails if a signal interrupts it, and is then repeated.
   while (::sem_wait(&signal_event) != 0) {
   }
   std::this_thread::sleep_for(time_for_work);
   const auto wait = statement_wait_text();
+  // The last report can block too, on a lock or on the node. So another thread sends it, and
+  // whichever thread comes first ends the process.
   const auto reported = std::async(std::launch::async, [&] {
     log_line("stopping without waiting any longer" + (wait.empty() ? "" : ": " + wait));
     const std::lock_guard guard(heartbeat_lock);
@@ -89,6 +92,7 @@ heartbeat::~heartbeat() {
 result<api::sync_requests> heartbeat::send(client::connection& node, api::sync_report report) {
   const std::lock_guard guard(lock_);
   last_ = report;
+  // `last_` is what a blocked process repeats. The outcomes of decisions are sent only once.
   last_->decisions.clear();
   reported_ = clock::now();
   if (report.problem.empty()) report.problem = statement_wait_text();
@@ -106,6 +110,7 @@ void heartbeat::send_stopped() {
   if (!last_) return;
   last_->state = name_of(process_state::stopped);
   last_->problem.clear();
+  // Entries have values of rows, which could be erased while we are stopped.
   last_->entries.clear();
   std::ignore = send_for_blocked_work(*last_);
 }
@@ -135,6 +140,8 @@ void heartbeat::repeat_while_blocked() {
 result<void> heartbeat::send_for_blocked_work(api::sync_report report) const {
   TALLYMESH_TRY(auto node, connect_gateway(file_));
   TALLYMESH_TRY(const auto reports, node.syncs());
+  // A successor's report has our name and another location, and is newer than our last regular
+  // one. The node shows `problem` only in the reports of our own account.
   for (const auto& other : reports)
     if (other.name == file_.name && other.problem
         && !other.location.starts_with(last_->location)

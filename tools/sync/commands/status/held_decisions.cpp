@@ -30,6 +30,8 @@ result<sql_fragment> selected_rows(local_database& ours, const selection& rows,
   for (const auto& key : rows.rows) {
     if (key.hex.empty())
       conditions.push_back(sql.fill("is_cause_in_table", key_range_of(sql, key.table)));
+    // For a discard, a key names just that row. For a retry, it names all refused and paused
+    // rows of its group, since the row goes on only with them (L5).
     else if (choice == decision::discard)
       conditions.push_back(sql.fill("is_held_row", {{"key", sql.text(key.to_text())}}));
     else
@@ -58,6 +60,7 @@ result<void> read_held_status(local_database& ours, status& now) {
   TALLYMESH_TRY(const auto counts, ours.select("count_held_rows"));
   for (const auto& row : counts) {
     auto state = enum_named<entry_status>(row["status"]).value_or(entry_status::waiting);
+    // A row that is due waits only for its repair, so it counts like a change that is unsent.
     if (state == entry_status::waiting && row.is_true("is_due")) {
       state = entry_status::pending;
       now.oldest_pending_ms = std::max(now.oldest_pending_ms, row.number("age_ms"));
@@ -101,6 +104,8 @@ result<std::uint64_t> decide_held(local_database& ours, const selection& rows, d
                                   std::optional<std::uint64_t> confirmed) {
   std::uint64_t count = 0;
   const auto mark_all = [&]() -> result<void> {
+    // Without `confirmed`, both numbers are 0, and without a version, both versions are empty.
+    // So each of the two checks applies only if the caller has asked for it.
     TALLYMESH_TRY(const auto deletes, confirmed ? held_deletes_sent_by(ours, rows, choice) : 0);
     TALLYMESH_TRY(const auto paused,
                   rows.deletes_version.empty() ? waiting_deletes() : read_paused_rows(ours));

@@ -108,6 +108,8 @@ json::object status_json(const settings& file, const status& now,
                          const health_evidence& evidence) {
   using enum entry_status;
   const auto& process = evidence.process;
+  // The JSON begins as the report for the node. Some members are then replaced by more exact
+  // ones, or by null where nothing is known.
   auto out = json_tree(report_of(now, process.state, process.problem, process.head.value_or(0)))
                  .as_object();
   for (const auto* unknown_here : {"instance", "location", "decisions"})
@@ -284,6 +286,7 @@ void print_overruling(const settings& file, const status& now) {
         || !stuck.name.starts_with(stuck.key.table + ' ')
         || std::ranges::none_of(file.tables, sends_it))
       continue;
+    // The name is "TABLE KEY", and --row takes "TABLE=KEY".
     auto row = stuck.name;
     row[stuck.key.table.size()] = '=';
     return print_commands(file, "if this database is right, and not the chain:",

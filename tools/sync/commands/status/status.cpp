@@ -84,7 +84,9 @@ static result<void> read_outbox(local_database& local, bool with_finished, statu
   for (const auto& row : counts) {
     if (const auto state = enum_named<entry_status>(row["status"]))
       now.outbox[*state] += row.number("entries");
-    if (row["status"] == name_of(entry_status::paused)) { // with the rest of their transactions
+    // A transaction pauses as a whole. Only its deletes count as paused, and its other entries
+    // as waiting.
+    if (row["status"] == name_of(entry_status::paused)) {
       now.outbox[entry_status::paused] = row.number("deletes");
       now.outbox[entry_status::waiting] += row.number("entries") - row.number("deletes");
     }
@@ -259,6 +261,8 @@ std::optional<std::uint64_t> receiving_lag_ms(chain_view& chain, const process_v
     if (!run) return std::nullopt;
     for (const auto& event : run->events)
       if (tables.contains(event.table))
+        // The clocks of this host and the mesh can differ. But a change is missing, so the
+        // result must not be 0.
         return std::max<std::int64_t>(wall_clock_ms() - event.time_ms, 1);
     if (std::chrono::steady_clock::now() > deadline) return std::nullopt;
     cursor = run->end;
@@ -269,6 +273,8 @@ std::optional<std::uint64_t> receiving_lag_ms(chain_view& chain, const process_v
 api::sync_report report_of(const status& now, process_state state, std::string_view problem,
                            std::uint64_t head) {
   constexpr std::size_t max_problem_bytes = 1000;
+  // The report has no counters for some things that need a person. So emptied rows count as
+  // rejected, and changed schemas and lost rows as unverified tables.
   return {{.lag_blocks = head - std::min(head, now.height.value_or(head)),
            .pending = now.pending() + now.count(entry_status::paused)
                       + now.count(entry_status::waiting),
