@@ -81,18 +81,19 @@ result<catalog_snapshot> survey_catalog(const settings& file, local_database& lo
   if (!file.adopted.empty()) {
     TALLYMESH_TRY(catalog.table_names, local.table_names());
   }
-  std::set<std::string> sending, receiving, ours;
+  std::set<std::string> of_application, written_by_us, ours;
   for (const auto& table : file.tables) {
-    (table.is_mirror() ? ours : sending).insert(table.local);
-    if (table.receives() || table.erases) receiving.insert(table.local);
+    (table.is_mirror() ? ours : of_application).insert(table.local);
+    if (table.receives() || table.erases) written_by_us.insert(table.local);
   }
   for (const auto& [name, table] : state.tables)
     if (table.role != table_role::none)
-      (table.role == table_role::application ? sending : ours).insert(name);
+      (table.role == table_role::application ? of_application : ours).insert(name);
   if (!state.is_set_up()) ours.insert(service_tables.begin(), service_tables.end());
-  for (const auto& name : sending) {
-    TALLYMESH_TRY(catalog.application_tables[name],
-                  survey_table(local, name, receiving.contains(name) || file.range.step > 1));
+  for (const auto& name : of_application) {
+    TALLYMESH_TRY(
+        catalog.application_tables[name],
+        survey_table(local, name, written_by_us.contains(name) || file.range.step > 1));
   }
   for (const auto& name : ours) {
     TALLYMESH_TRY(catalog.own_tables[name], local.ours().describe_ours(name));

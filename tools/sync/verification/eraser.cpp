@@ -386,7 +386,8 @@ result<void> eraser::purge_undo(const erased_row& row, const table_binding* bind
     if (!is_covered) continue;
     sql_arguments arguments{{"number", copy.number("number")}};
     auto values = exact_row_in(copy["old_row"]); // a damaged copy goes as a whole
-    if (!row.is_whole() && binding != nullptr && values) {
+    const bool removes_single_values = !row.is_whole() && binding != nullptr && values;
+    if (removes_single_values) {
       if (copy["local_table"] != binding->settings.local) continue; // a child of the row
       std::size_t removed = 0;
       for (const auto& name :
@@ -395,9 +396,7 @@ result<void> eraser::purge_undo(const erased_row& row, const table_binding* bind
       if (removed == 0) continue;
       arguments.emplace_back("old_row", sql.text(exact_json(*values)));
     }
-    // The second argument is there only if single values were removed. Otherwise, or if no
-    // value is left, the whole copy goes.
-    TALLYMESH_CHECK(arguments.size() > 1 && !values->empty()
+    TALLYMESH_CHECK(removes_single_values && !values->empty()
                         ? ours_.execute("replace_copy_values", arguments)
                         : ours_.execute("delete_copy", arguments));
   }
