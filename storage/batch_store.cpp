@@ -107,6 +107,7 @@ batch_ptr undecoded(bytes_view key, bytes_view value) {
   auto stored = to_stored(key, value);
   const auto tip = tip_of(key);
   sealed_batch out;
+  // The epoch is neither in the key nor among the stored fields, but the body begins with it.
   out.content.epoch = read_little_endian<std::uint32_t>(stored.body.data());
   out.content.lane = tip.lane;
   out.content.seq = tip.seq;
@@ -154,6 +155,8 @@ result<void> batch_store::put(std::span<const batch_ptr> added) {
     for (const auto& added_batch : added) {
       const auto key = key_of(added_batch->tip());
       if (now.get(key) || values.contains(key)) continue;
+      // A key begins with its place. This batch is new, so any key with that prefix is another
+      // batch for the same lane and seq: the lane has forked.
       if (auto place = key_of(batch_place(added_batch->content.lane, added_batch->content.seq));
           has_prefix(now.committed, place) || has_prefix(now.newest, place)
           || has_prefix(values, place))
@@ -168,6 +171,8 @@ result<void> batch_store::put(std::span<const batch_ptr> added) {
     for (const auto& place : forked)
       tx.put(forks, place, {});
   };
+  // The journal holds only batches. A fork needs a commit, so that its record is stored
+  // together with the batch.
   TALLYMESH_CHECK(forked.empty() ? records_->add(values) : records_->commit(put_with_forks));
   const std::lock_guard lock(recent_mutex_);
   for (auto& each : fresh) {
@@ -226,6 +231,8 @@ result<void> batch_store::empty_journal() const {
   return is_empty ? result<void>() : records_->commit();
 }
 
+/// Removes a batch from `recent_`, and returns it; null if it is not there. `erase` calls this
+/// and drops the result, so that `descend` cannot return the erased arguments.
 batch_ptr batch_store::take_recent(const lane_tip& tip) const {
   const std::lock_guard lock(recent_mutex_);
   const auto at = std::ranges::find(recent_, tip, &sealed_batch::tip);
@@ -256,6 +263,8 @@ std::optional<std::pair<bytes, bytes>> batch_store::archived_at(const batch_plac
               .run(chain_->files().file, [&](const read_transaction& tx) {
                 const auto entry = segment_with(tx, place.first, place.second);
                 if (!entry || (skip_lacking && !entry->has_object())) return;
+                // A segment has one batch for each place. Its record is the digest of the
+                // batch, and then the value as this store had it.
                 field_reader in{archive_read::find(
                                     tx, *entry, archived_batch_key(place.first, place.second))
                                     .value_or(bytes_view())};
@@ -306,6 +315,7 @@ void batch_store::prune(std::span<const copied_batch> archived, bool is_erasure)
       const auto key = key_of(tip), place = key_of(batch_place(tip.lane, tip.seq));
       if (const auto now = tx.get(batches, key); now && checksum_of(*now) == checksum)
         tx.erase(batches, key);
+      // The record of a fork stays until the last batch of its place has left the store.
       if (!tx.get(forks, place) || has_prefix(tx, place)) continue;
       tx.erase(forks, place);
       // The lane has forked here, and only the batch that a block has ordered is archived. No
@@ -330,6 +340,7 @@ batch_store::descend(const lane_tip& newest, std::uint64_t after_seq, std::size_
   return environment::guarded([&] {
     std::vector<batch_ptr> found;
     std::size_t taken = 0;
+    // `newest` is returned in any case, so no limit applies while `found` is empty.
     for (auto tip = newest; tip.seq > after_seq || found.empty();) {
       const auto key = key_of(tip);
       const auto value = copy_of(tip);
@@ -463,6 +474,8 @@ result<std::unique_ptr<rewrite>>
 batch_store::begin_rewrite(std::optional<mesh_version> version) {
   TALLYMESH_TRY(auto begun, rewrite::begin(*env_, version));
   const std::lock_guard one_at_a_time(writing_);
+  // The rewrite replaces only data.mdb. The pages of the journal keep old entries, and so
+  // erased arguments, until they are overwritten.
   TALLYMESH_CHECK(records_->wipe());
   return begun;
 }
@@ -480,6 +493,7 @@ batch_store::headers_after(std::span<const lane_tip> cut) const {
       const auto tip = tip_of(at.key());
       const auto cut_seq = seq_in(cut, tip.lane);
       if (tip.seq <= cut_seq) { // skip all batches up to the cut
+        // With the highest digest, the key lies behind all batches of the cut's place.
         lane_tip last{tip.lane, cut_seq, {}};
         last.batch.raw.fill(0xFF);
         more = at.seek(key_of(last));

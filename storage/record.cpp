@@ -186,6 +186,7 @@ bytes execution_view::with_parts(const std::map<std::uint32_t, receipt>& receipt
       if (next == replacements.end() || next->first != index) continue;
       out(next->second);
       ++next;
+      // Skips the old encoding of this part, which ends at the offset of the next entry.
       copied = read_little_endian<std::uint32_t>(entry + part_entry_bytes);
     }
   };
@@ -196,6 +197,8 @@ bytes execution_view::with_parts(const std::map<std::uint32_t, receipt>& receipt
   return pack_content(height_, counts_[0], counts_[1], time_ms_, out.written());
 }
 
+/// A `value` that is shorter than its header leaves nothing for `content_`, whose constructor
+/// then fails. So the body can take the header without a check.
 execution_view::execution_view(block_height height, bytes_view value)
     : height_(height), content_(execution_kind, height_key(height),
                                 value.subspan(std::min(packed_header_bytes, value.size()))) {
@@ -217,6 +220,7 @@ bytes execution_view::encoded() const { return content_.read(0, encoded_bytes())
 execution_view::place execution_view::place_of(part_kind kind, std::uint32_t index) const {
   if (index >= count(kind))
     fail_damaged(execution_kind, height_key(height_), "a part is missing");
+  // The entries of the changes follow those of the receipts and the entry that ends their list.
   const auto entry = std::size_t{index} + (kind == part_kind::change ? counts_[0] + 1 : 0);
   // An entry has an offset and a position. We also read the offset of the next entry, because
   // the part ends there.
@@ -225,6 +229,7 @@ execution_view::place execution_view::place_of(part_kind kind, std::uint32_t ind
   const auto word = [&](std::size_t i) {
     return read_little_endian<std::uint32_t>(&raw[4 * i]);
   };
+  // `pack` has stored the position minus the index.
   return {.offset = word(0), .end = word(2), .position = word(1) + index};
 }
 

@@ -76,6 +76,7 @@ block_height pass_ledger(const fs::path& directory, const snapshot_reader& read,
     catalogue.push_back(to_segment(key, value));
   });
   const auto last_block = dump.last_key("ledger", "blocks");
+  // The keys of `blocks` begin with the height. An empty ledger has no key, which reads as 0.
   return field_reader{last_block}.integer<block_height>();
 }
 
@@ -147,6 +148,7 @@ result<block_height> check_snapshot(const fs::path& directory, const signing_dom
   TALLYMESH_CHECK(store->headers_after(head.full_cut));
   for (const auto& tip : head.full_cut) {
     TALLYMESH_TRY(const bool found, store->contains(tip));
+    // A lane without any batch has the number 0 in the cut.
     if (tip.seq > 0 && !found)
       return make_error(errc::damaged, directory.string() + ": batch " + std::to_string(tip.seq)
                                            + " of lane " + std::to_string(tip.lane)

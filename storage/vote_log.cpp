@@ -61,6 +61,8 @@ struct stored_record {
   std::string_view only_one;
 };
 
+/// The beginning of the keys of one kind. No record has the default kind 0, so that key sorts
+/// before all records of the view, and serves as the bound of a range.
 bytes start_key(std::uint32_t epoch, view_number view, entry_kind kind = {}) {
   bytes key;
   put_integer(key, epoch);
@@ -173,6 +175,8 @@ result<std::uint64_t> vote_log::begin(node_index owner, std::uint64_t used) {
   std::uint64_t starts = 0;
   const std::lock_guard lock(writing_);
   const auto done = records_->commit([&](write_transaction& tx) {
+    // A new log takes over the count of the key's file, so it does not look like an old copy.
+    // Whether a log may be new at all was decided in `open`.
     auto state = read_owner(tx).value_or(owner_record{owner, used});
     if (state.node != owner)
       fail(errc::conflict, env_->where() + " holds the votes of another node, number "
@@ -220,6 +224,8 @@ result<void> vote_log::append(std::span<const vote_record> added) {
       }
     }
   }));
+  // The journal cannot delete. So pruned views go only when this write needs a commit anyway.
+  // The keys begin with the epoch, so all earlier epochs go with them.
   return records_->add(fresh, [&](write_transaction& tx) {
     if (const auto through = pruned_through_.load(); through > 0)
       erase_before(tx, start_key(epoch_, through + 1));
@@ -229,6 +235,7 @@ result<void> vote_log::append(std::span<const vote_record> added) {
 result<std::vector<vote_record>> vote_log::load() const {
   return records_->read([&](const journaled::snapshot& now) {
     const auto first = start_key(epoch_, pruned_through_ + 1), end = start_key(epoch_ + 1, 0);
+    // The map merges the journal with LMDB in the order of keys, which is that of views.
     journaled::record_map stored(now.newest.lower_bound(first), now.newest.end());
     cursor at(now.committed, records);
     for (bool found = at.seek(first); found; found = at.next())

@@ -64,6 +64,8 @@ archive::archive(const std::filesystem::path& ledger_directory, objects::locatio
 
 bytes archive::read_part(const segment& entry, std::uint64_t offset, std::uint64_t size) {
   if (!entry.has_object()) fail_lacking(entry.last, entry.is_gap());
+  // Even with a `remote`, a segment can still be in the data directory, until the archiver has
+  // moved it (`archiver::move_local`).
   auto part = local->get_range(entry.name, offset, size);
   if (!part && part.error().code == errc::not_found && remote) {
     if (const auto cause = outage()) throw failure{*cause};
@@ -167,6 +169,8 @@ const segment_records& archive_read::chunk(const segment& entry, std::size_t num
     const auto cached = archive_.cached(id);
     if (!cached) {
       if (archive_.remote && allowed_access != archive_access::all) fail_to_wait(entry);
+      // No caller sees the following error. It only ends the transaction, and `run` then loads
+      // the chunk and tries again.
       missing_ = {entry, number};
       fail_to_read(entry, "which is being read");
     }

@@ -78,8 +78,9 @@ segment archiver::entry_of(block_height last) const {
 void archiver::prepare() {
   if (!archive_.remote) return or_fail(archive_.local->prepare());
   if (const auto cause = archive_.outage()) throw failure{*cause};
-  // If a directory that should have segments is gone, we must not create it again: new segments
-  // would go to the empty mount point.
+  // `remote` should have segments if not all known ones are still to be moved there. If its
+  // directory is gone then, we must not create it again: new segments would go to the empty
+  // mount point.
   if (!archive_.location.is_bucket() && known_.size() > to_move_.size()
       && !std::filesystem::exists(archive_.location.url))
     fail(errc::storage, archive_.location.url + " has vanished; is its file system mounted?");
@@ -91,6 +92,7 @@ void archiver::prepare() {
 /// During an outage, sends a cheap request to find out whether `remote` answers again.
 bool archiver::end_outage() {
   if (!archive_.outage()) return false;
+  // The names of segments begin with digits, so this prefix keeps the answer short.
   const auto listed = archive_.remote->list("none");
   archive_.set_outage(listed ? std::nullopt : std::optional(listed.error()));
   or_fail(listed);
@@ -112,6 +114,7 @@ bool archiver::survey() {
     known_[height] = {entry.name, entry.size_bytes(), entry.first};
     if (entry.checked_ms == 0 || entry.checked_ms + check_interval_ms < now_ms_)
       to_check_.insert(height);
+    // An object store lists its names in ascending order.
     if (archive_.remote && std::ranges::binary_search(local, entry.name))
       to_move_.insert(height);
   }
@@ -172,6 +175,7 @@ void archiver::extend(extent& measured, const stored_block& next) const {
 bool archiver::add_segment() {
   const auto archived = or_fail(ledger_.catalogue.archived_through());
   const auto cut_before = archived == 0 ? std::vector<lane_tip>() : entry_of(archived).cut;
+  // Once the measured blocks are archived, we begin to measure the next segment.
   if (next_.last <= archived) next_ = {archived, cut_before};
   const auto end = finalized_height();
   while (next_.size_bytes < settings_.segment_bytes) {
@@ -190,6 +194,8 @@ bool archiver::add_segment() {
 /// Whether the stores have all blocks of a damaged segment, or enough for a segment of the gap.
 /// `restored_` then describes them. Otherwise `wanted_` begins with the next block to fetch.
 bool archiver::is_restored(const segment& missing) {
+  // `restored_` keeps what earlier calls have measured, as long as it is of the same entry.
+  // Whoever sets `restored_first_` to 0 makes us measure again.
   if (restored_first_ != missing.first) {
     restored_first_ = missing.first;
     restored_ = {missing.first - 1, missing.cut_before};
@@ -224,12 +230,15 @@ bool archiver::replace_missing() {
   }
   auto entry = entry_of(damaged_.empty() ? gap : *damaged_.begin());
   const bool is_whole = is_restored(entry);
+  // The order to give up is out of date if we no longer wait for its first block.
   if (given_up_ && given_up_->heights.first != wanted_.first) given_up_.reset();
   // If a part of the gap was fetched before the blocks that are given up, it becomes a short
   // segment now, and the next call drops the rest. Of a damaged segment, that part is dropped
   // too.
   const bool drops = given_up_ && (!entry.is_gap() || wanted_.first == entry.first);
   if (!is_whole && !given_up_) return false;
+  // The blocks and their batches are about to leave the stores. As in `add_segment`, we wait
+  // while the executor or agreement can still need them.
   if (has_deferred(drops ? entry.cut : restored_.cut)) return false;
   if (finalized_height() <= (drops ? entry.last : restored_.last)) return false;
   const auto no_backup = archive_.lock(LOCK_EX | LOCK_NB);
@@ -247,6 +256,8 @@ bool archiver::replace_missing() {
     write(entry, {}, rest ? &*rest : nullptr);
     if (rest) is_restored(*rest); // so that fetching goes on at once
   }
+  // If only the first part of a damaged segment was dropped, its rest is known under the same
+  // last height, and is still damaged.
   if (!drops || !known_.contains(entry.last)) damaged_.erase(entry.last);
   to_check_.erase(entry.last);
   return true;
@@ -260,6 +271,7 @@ void archiver::drop(const segment& missing, const given_up_blocks& lost) {
   // fails then, before we throw their keys away.
   prepare();
   segment entry{missing.first, missing.last, missing.cut_before, missing.cut};
+  // An entry without an object is given up if it has a time, and is the gap otherwise.
   entry.checked_ms = now_ms_;
   std::optional<segment> rest;
   if (lost.heights.last < missing.last) {
@@ -296,6 +308,7 @@ void archiver::drop(const segment& missing, const given_up_blocks& lost) {
       cursor at(tx, in);
       for (bool more = at.seek(height_key(entry.first)); more && order_of(at.key(), end) < 0;
            more = at.next())
+        // In `kept`, only the executions go. The log still needs the other records there.
         if (in == blocks || block_part{at.key().back()} == block_part::execution) at.erase();
     }
     if (rest) put_log_edge(tx, entry.last, lost.log_edge);
@@ -384,6 +397,7 @@ bool archiver::remove_discarded() {
 bool archiver::move_local() {
   if (to_move_.empty()) return false;
   prepare();
+  // If `remote` is the local directory itself, a move would remove the only copy.
   if (!archive_.location.is_bucket()
       && std::filesystem::equivalent(archive_.location.url, archive_.directory)) {
     to_move_.clear();
@@ -440,6 +454,7 @@ bool archiver::update_outdated() {
     updating_ = requested_;
     auto outdated = outdated_segments(ledger_, batches_);
     if (outdated.empty()) updated_ = updating_;
+    // Equal tickets mean that nobody waits for an update. See `max_waiting_updates`.
     const bool waits_for_round = updating_ == updated_ && outdated.size() < max_waiting_updates
                                  && or_fail(ledger_.erasures.rows_to_erase()) > 0;
     if (outdated.empty() || waits_for_round) return false;
@@ -466,7 +481,10 @@ bool archiver::update_outdated() {
 }
 
 result<bool> archiver::is_current(const ledger& chain, const batch_store& batches) {
-  // In this order: a draft that begins later has all changes until now.
+  // A draft can have data that was erased after it was copied, and a new segment counts as
+  // outdated only once the catalogue has it. So we test `is_writing` first. In the other order,
+  // such a draft could end between the two tests. A draft that begins after the first test has
+  // all erasures until now.
   return environment::guarded([&] {
     return !chain.files().old.is_writing && outdated_segments(chain, batches).empty();
   });
@@ -509,6 +527,8 @@ bool archiver::check_next() {
   const auto entry = entry_of(*to_check_.begin());
   const auto read = environment::guarded([&] { verified_object(entry); });
   if (read) set_checked(entry, now_ms_);
+  // An outage says nothing about the segment, so we check it again later. Damage is a result of
+  // the check, which `status` reports, and not a failure of this step.
   if (read || read.error().code != errc::unavailable) to_check_.erase(entry.last);
   if (!read && read.error().code != errc::damaged) throw failure{read.error()};
   return true;

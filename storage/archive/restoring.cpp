@@ -14,6 +14,7 @@ result<bool> catalogue_store::has_gap() const {
 result<std::optional<missing_blocks>> catalogue_store::missing_from(block_height height) const {
   return env_->read([&](const read_transaction& tx) -> std::optional<missing_blocks> {
     const auto entry = segment_at(tx, height);
+    // Only the gap and damaged segments are fetched, and both have `checked_ms` 0.
     if (!entry || entry->checked_ms != 0) return std::nullopt;
     while (height <= entry->last && is_live_block(tx, height))
       ++height;
@@ -48,6 +49,8 @@ result<std::vector<lane_tip>> catalogue_store::cut_after(block_height height) co
   return archive_read(*archive_).run(*env_, [&](const read_transaction& tx) {
     if (height == 0) return std::vector<lane_tip>();
     const auto entry = segment_at(tx, height);
+    // The catalogue has the cut of each segment's last block, so that block need not be read.
+    // This cut also serves for all blocks that the node lacks.
     if (!entry || (entry->last != height && !is_lacking(tx, height)))
       return to_block(height_key(height), block_record_at(tx, height, block_part::block))
           .full_cut;

@@ -136,6 +136,8 @@ static block_height noted_height(const transaction& tx, std::string_view key) {
 void put_segment(write_transaction& tx, const segment& entry) {
   const auto key = height_key(entry.last);
   tx.put(ledger_records::segments, key, seal_record(segment_kind, key, encode(entry)));
+  // Many reads must know where the history is complete. So `heads` notes the end of the gap and
+  // that of the blocks that are given up, and these reads need not search the catalogue.
   if (entry.is_given_up() && entry.last > noted_height(tx, given_up_key))
     tx.put(ledger_records::heads, as_bytes(given_up_key), key);
   if (entry.is_gap())
@@ -157,6 +159,7 @@ block_height archived_height(const transaction& tx) {
 
 std::optional<segment> segment_at(const transaction& tx, block_height height) {
   cursor at(tx, ledger_records::segments);
+  // An entry is stored under its last height, so the seek finds the one that covers `height`.
   if (height == 0 || !at.seek(height_key(height))) return std::nullopt;
   return to_segment(at.key(), at.value());
 }

@@ -96,6 +96,8 @@ void segment_draft::add_lane(const lane_tip& tip, std::uint64_t after_seq) {
     const auto key = archived_batch_key(next.lane, next.seq);
     if (const auto found = live.find(next); found != live.end())
       add(key, std::move(found->second));
+    // The record is now the live batch, or else the one from the present version of the
+    // segment. We skip its digest, and take the parent from its value.
     field_reader in{records_[key]};
     in.take(next.batch.raw.size());
     next.batch = batch_store::parent_of(next, in.rest); // also fails if it is missing
@@ -107,6 +109,8 @@ void segment_draft::prune(write_transaction& tx, const live_record& record) cons
     put_authors(tx, field_reader{record.key}.integer<block_height>(), record.authors);
   if (record.is_kept) {
     const auto& value = records_.at(archived_block_key(record.key));
+    // An erasure can have changed the record since we kept it. The old copy must then leave the
+    // free pages, too.
     if (const auto old = tx.get(kept, record.key); old && as_text(*old) != as_text(value))
       tx.note_erased();
     tx.put(kept, record.key, value);

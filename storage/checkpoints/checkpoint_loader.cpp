@@ -127,6 +127,8 @@ checkpoint_loader::open(const std::filesystem::path& data, const signing_domain&
 
 result<void> checkpoint_loader::add(std::span<const checkpoint_chunk> chunks) {
   if (chunks.empty()) return {};
+  // Deferred batches go to another store, so `load_part` skips them. They are stored before the
+  // progress, because a restart would not fetch their chunks again.
   for (const auto& each : chunks)
     if (const auto* deferred = std::get_if<batch_ptr>(&each.part))
       TALLYMESH_CHECK(batches_->put({deferred, 1}));

@@ -67,6 +67,8 @@ result<std::vector<checkpoint_id>> checkpoint_store::list() const {
     for (block_height next = 0; at.seek(height_key(next));) {
       const auto height = field_reader{at.key()}.integer<block_height>();
       next = height + 1;
+      // A height without a header has the progress of joining, or a checkpoint that is partly
+      // pruned.
       if (!tx.get(checkpoints, checkpoint_key(height, checkpoint_record::header))) continue;
       found.push_back(find_checkpoint_record<checkpoint_id>(
                           tx, checkpoint_key(height, checkpoint_record::digest))
@@ -102,6 +104,7 @@ checkpoint_rows checkpoint_store::read_rows(block_height height, chunk_start& ne
     std::size_t read_bytes = 0;
     const auto from = page.table == next.table ? bytes_view(next.key) : bytes_view();
     walk_rows_since(tx, page.table, height, {from}, [&](bytes_view key, const stored_row& now) {
+      // A step reads at least one row, so that it always advances.
       if (found.rows.size() + page.rows.size() == chunk_rows
           || (read_bytes > 0 && past.exceeds(read_bytes, step_bytes))) {
         page.next_key = to_bytes(key);
@@ -109,6 +112,8 @@ checkpoint_rows checkpoint_store::read_rows(block_height height, chunk_start& ne
       }
       auto then = past.row_or_digest(key, now);
       read_bytes += key.size() + (then.row ? then.row->size() : bytes_of_step);
+      // A key that was first used after the checkpoint is left out. A deleted row is included,
+      // because the next change of its key links to its last one.
       if (then.last.height != 0) page.rows.push_back(std::move(then));
       return true;
     });
@@ -125,6 +130,7 @@ checkpoint_rows checkpoint_store::read_rows(block_height height, chunk_start& ne
     // At the end of a table, we continue with the smallest name after it.
     next.table = page.next_key ? page.table : page.table + '\0';
     next.key = page.next_key.value_or(bytes());
+    // A chunk has rows of only one table, so it ends with that table.
     if (!page.next_key && !found.rows.empty()) break;
   }
   return found;
@@ -184,6 +190,8 @@ std::optional<checkpoint_part> checkpoint_store::read_part(block_height height,
       next.number = ended->height() + 1;
       return std::move(*ended);
     }
+    // The header follows the last handover. No chunk begins at `header_part`, because we only
+    // learn here that no handover is left.
     next = {batches_part};
     return header_of(height);
   }
@@ -233,6 +241,7 @@ void checkpoint_store::add_authors(block_height height) {
   or_fail(ledger_.files().file.read([&](const read_transaction& tx) {
     cursor at(tx, blocks);
     for (std::size_t read_bytes = 0; read_bytes < step_bytes && next <= height; ++next) {
+      // The seek skips the blocks that are no longer live.
       if (!at.seek(height_key(next))) fail_damaged(block_kind, height_key(next), "no block");
       next = field_reader{at.key()}.integer<block_height>();
       read_bytes += bytes_of_step;
@@ -275,6 +284,7 @@ void checkpoint_store::link_chunks(block_height height) {
   const auto end = hashing_.unlinked - std::min<std::uint64_t>(hashing_.unlinked, step_records);
   digest rest;
   or_fail(ledger_.files().file.write([&](write_transaction& tx) {
+    // The write runs again if the map was full, so `hashing_` changes only after it.
     rest = hashing_.rest;
     for (auto number = hashing_.unlinked; number-- > end;) {
       const auto key = checkpoint_key(height, checkpoint_record::chunk, number);
@@ -330,6 +340,7 @@ bool checkpoint_store::prune_checkpoints(block_height oldest) {
 bool checkpoint_store::prune_operations(block_height horizon) {
   auto& next = pruning_.next_operation;
   if (!next || horizon == 0) return true;
+  // A record begins with the height of its newest receipt.
   const auto is_old = [&](bytes_view value) { return field_reader{value}.varint() <= horizon; };
   std::vector<bytes> old;
   or_fail(ledger_.files().file.read([&](const read_transaction& tx) {

@@ -8,7 +8,8 @@ namespace tallymesh::storage {
 namespace {
 
 constexpr std::size_t max_names_bytes = 16 * 1024;
-/// Null, bool, int64, decimal, text and bytes.
+/// Null, bool, int64 and decimal, whose sizes are in `scalar_bytes`, and then text and bytes,
+/// which are encoded with a length.
 constexpr std::size_t scalar_types = std::size(scalar_bytes) + 2;
 
 std::size_t take_length(field_reader& in) {
@@ -16,7 +17,9 @@ std::size_t take_length(field_reader& in) {
   return in.ok ? read_little_endian<std::uint32_t>(raw.data()) : 0;
 }
 
-/// `names`: for each a length u8 and the name. Most rows have the name at `expected`.
+/// Returns the offset of `name` in `names`, and appends it if it is new; none if there is no
+/// room. `names` has a length u8 before each name. Most rows of a table have the same fields,
+/// so we first try `expected`, the offset after the name of the previous field.
 std::optional<std::size_t> offset_of(bytes_view name, bytes& names, std::size_t expected) {
   const auto is_at = [&](std::size_t at) {
     field_reader in{bytes_view(names).subspan(at)};
@@ -49,6 +52,7 @@ bool compact_fields(field_reader in, bytes& names, bytes& out) {
     if (!offset) return false;
     expected = *offset + 1 + name.size();
     put_varint(out, *offset);
+    // Length and type share one number, which takes a single byte for short values.
     put_varint(out, content.size() * scalar_types + type);
     put_bytes(out, content);
   }

@@ -38,6 +38,8 @@ bytes_view compress_piece(bytes_view plain, bytes& room) {
 std::shared_ptr<const bytes> expand_piece(bytes_view stored, std::size_t size, bool keep) {
   constexpr std::size_t max_kept = 64;
   static std::mutex keeping;
+  // The most recently used piece is first. A piece is found by its compressed bytes, so an
+  // entry cannot become outdated when a record changes.
   static std::list<std::pair<bytes, std::shared_ptr<const bytes>>> kept;
   std::unique_lock lock(keeping);
   const auto at = std::ranges::find_if(
@@ -69,6 +71,8 @@ void put_compressed(bytes& out, const record_kind& kind, bytes_view key, bytes_v
   put_integer(sizes, static_cast<std::uint32_t>(piece_bytes));
   out.reserve(out.size() + content.size() / 2);
   put_sealed(out, kind, key, sizes);
+  // The list of ends, with four bytes for each piece, comes before the pieces. We know the ends
+  // only after compressing, so we leave room and fill it in at last.
   const auto ends_at = out.size();
   const auto pieces_at = ends_at + (content.size() + piece_bytes - 1) / piece_bytes * 4;
   out.resize(pieces_at);
@@ -109,6 +113,8 @@ bytes compressed_view::read(std::size_t offset, std::size_t size) const {
 /// The plain content of a piece, valid until the next call. It moves to the front of `recent_`,
 /// and replaces the oldest one if it is new there. `keep`: see `expand_piece`.
 bytes_view compressed_view::piece(std::size_t index, bool keep) const {
+  // The search leaves out the last slot. So it ends there both if that slot has the piece and
+  // if none has, and in the second case that oldest slot is reused.
   const auto found =
       std::ranges::find(recent_.begin(), recent_.end() - 1, index, &checked_piece::index);
   std::rotate(recent_.begin(), found, found + 1);
@@ -126,6 +132,7 @@ bytes_view compressed_view::piece(std::size_t index, bool keep) const {
   const auto stored = pieces_.subspan(begin, end - begin);
   read_ahead(stored);
   plain = open_record(kind_, piece_key(key_, index), stored);
+  // A piece that is stored with its full length is not compressed.
   if (plain.size() != plain_bytes) {
     expanded = expand_piece(plain, plain_bytes, keep);
     if (!expanded || expanded->size() != plain_bytes)

@@ -29,6 +29,8 @@ public:
                 begin,
                 static_cast<std::uint32_t>(keys_.size() - begin),
                 static_cast<std::uint32_t>(values_.size())};
+    // Read as big-endian numbers and padded with zeros, the first bytes of two keys compare
+    // like the keys themselves.
     std::memcpy(&added.prefix, &keys_[begin],
                 std::min<std::size_t>(added.size, sizeof added.prefix));
     for (auto& word : added.prefix)
@@ -37,7 +39,8 @@ public:
     values_.push_back(value);
   }
 
-  /// Calls `write(key, value, is_last)`. Writes with the same key keep their order.
+  /// Calls `write(key, value, is_last)` in key order. Writes with the same key keep their
+  /// order, and `is_last` is true for the last of them.
   template <class Write>
   void visit(Write write) {
     std::stable_sort(entries_.begin(), entries_.end(),
@@ -147,7 +150,9 @@ void appender::check(const ledger_commit& commit) const {
 bytes appender::block_value(const ledger_commit& commit) const {
   const auto height = commit.block->content.height;
   auto record = record_of(*commit.block);
-  // Observers have numbers between those of voters. Their empty lanes are left out.
+  // Observers have numbers between those of voters, and their empty lanes are left out. The
+  // last lane stays even if it is empty, because `to_block` learns from it how many lanes to
+  // restore.
   for (const auto& tip : commit.full_cut)
     if (tip.seq > 0 || &tip == &commit.full_cut.back()) record.full_cut.push_back(tip);
   record.execution = commit.execution;
@@ -159,6 +164,7 @@ void appender::put_block(const ledger_commit& commit, bytes_view packed) {
   const auto height = commit.block->content.height;
   const auto key = height_key(height);
   const auto block = block_value(commit);
+  // `append` needs ascending keys, so the parts are written in the order of `block_part`.
   cursor at(tx_, blocks);
   at.append(part_key(height, block_part::execution), packed);
   if (commit.finalization)
@@ -205,6 +211,8 @@ void appender::collect(const ledger_commit& commit) {
     auto& record = table(changed.table);
     if (changed.key.size() > limits::max_row_key_bytes)
       refuse(commit, "changes a row whose key is too long");
+    // A row counts also if this node has only its digest, so that all nodes get the same
+    // number.
     const bool existed = changed.before || changed.before_erased,
                exists = changed.after || changed.after_erased;
     if (exists && !existed) ++record.records;
@@ -342,6 +350,8 @@ void appender::put_rows() {
       is_first = is_last;
       return;
     }
+    // The first change of a key begins a new history. A later change continues the links, which
+    // are in the stored record unless an earlier write of this transaction has set them.
     if (write.row_change->previous.height == 0) {
       links = {};
     } else {
@@ -362,6 +372,8 @@ void appender::put_rows() {
     value.clear();
     put_sealed(value, row_kind, key, content);
     writer->put(key, value);
+    // The row exists, but we have received only its digest, because a later block erases it. It
+    // is hidden until its next change.
     if (write.row_change->after_erased)
       tx_.put(hidden, key, {});
     else if (has_hidden_rows)
@@ -468,6 +480,7 @@ bytes to_value(bytes_view name, const table_record& table) {
 }
 
 table_record new_table(const transaction& tx, std::size_t added) {
+  // Numbers begin at 1. No record of a table is ever removed, so the next one is free.
   const auto number = tx.entries(tables) + added + 1;
   if (number > UINT16_MAX) fail(errc::too_large, "ledger: more than 65535 tables");
   return {static_cast<std::uint16_t>(number)};
@@ -550,6 +563,7 @@ result<bool> ledger::append(std::span<const ledger_commit> commits,
                             std::span<const index_name> dropped) {
   if (commits.empty()) return false;
   bool has_added_run = false;
+  // We compress before the transaction begins, so that other writes do not wait for it.
   std::vector<bytes> packed;
   packed.reserve(commits.size());
   for (const auto& each : commits) {

@@ -99,6 +99,8 @@ authorship authorship_reader::read(change_place place) {
     block = blocks_.emplace(place.height, load(place.height)).first;
   }
   auto& [live, last, archived] = block->second;
+  // The change belongs to the last run that does not begin after it. There is one, because
+  // `load` has checked that the first run begins at index 0.
   if (!live)
     return std::prev(
                std::ranges::upper_bound(archived, place.index, {}, &author_run::first_index))

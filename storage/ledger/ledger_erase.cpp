@@ -80,6 +80,8 @@ bool is_unreadable(const transaction& tx, change_place place, const change& chan
 bool has_unreadable_source(const transaction& tx, const receipt& executed) {
   for (const auto source : sources_of_result(executed.events)) {
     cursor at(tx, unreadable); // its keys have the form of sources
+    // A source for a whole table is a prefix of the keys of all its rows. For each key, the
+    // newest order is enough, because it covers more operations than the earlier ones.
     for (bool more = at.seek(source); more && starts_with(at.key(), source); more = at.next())
       if (is_within(executed, find_unreadable(tx, at.key()).back())) return true;
   }
@@ -289,6 +291,8 @@ erased_page erase_changes(const transaction& tx, std::span<const history_cursor>
     pending.erase(pending.begin());
     const auto found =
         editor.can_load(place.height) ? change_in(editor, *row, place) : std::nullopt;
+    // Nothing is found if the node lacks this block, or if a search has led to a block that has
+    // changed only other rows. No link leads further back then, so we search.
     const auto previous = found ? erase_change(editor, *row, *found, page)
                                 : search_before(tx, row->table, place.height);
     const auto& reach = row->through.reach;
@@ -311,6 +315,7 @@ bool conceal_results(const transaction& tx, std::span<const history_cursor> rows
   constexpr std::size_t max_results = 10'000;
   std::map<bytes, erase_bound> last_orders; // by prefix
   for (const auto& row : rows_read)
+    // The empty key stands for operations that have read the table as a whole.
     for (const auto key : {bytes_view(row.key), bytes_view()}) {
       auto& last = last_orders[source_prefix(result_source(row.table, key))];
       if (std::pair(last.height, last.position)
@@ -437,6 +442,8 @@ result<erased_page> erasure_store::erase_histories(std::span<const history_curso
   ledger_edits edited;
   TALLYMESH_TRY(auto page, archive_read(*archive_).run(*env_, [&](const read_transaction& tx) {
     edited = {};
+    // Results come first. As long as a step finds any, it returns the cursors unchanged, so
+    // that the caller comes again.
     if (!conceal_results(tx, histories, max_bytes, edited))
       return erase_changes(tx, histories, max_bytes, edited);
     return erased_page{{}, !edited.executions.empty(), {histories.begin(), histories.end()}};
@@ -490,6 +497,8 @@ result<void> erasure_store::repeat_erasures() {
 
 result<block_height> erasure_store::unreadable_through() const {
   return env_->read([](const read_transaction& tx) {
+    // `ordered` alone is not enough: a node that has joined from a checkpoint has not appended
+    // the earlier orders, and has only `through`.
     return std::max(read_erasing_height(tx, ordered_key), read_erasing_height(tx, through_key));
   });
 }
@@ -500,6 +509,8 @@ result<std::uint64_t> erasure_store::rows_to_erase() const {
 
 result<void>
 erasure_store::remove_index_entries(std::span<const erasure_index_entry> unwanted) {
+  // The write makes a rewrite of the whole file due, so we avoid it if there is nothing to
+  // remove.
   TALLYMESH_TRY(const bool has_any, env_->read([&](const read_transaction& tx) {
     return std::ranges::any_of(unwanted, [&](const erasure_index_entry& each) {
       return tx.get(erasure_index, erasure_index_key(each)).has_value();
@@ -525,6 +536,7 @@ erasure_store::index_entries_after(const erasure_index_entry& after, std::size_t
       field_reader in{at.key().subspan(after.subject.size())};
       const auto lane = in.integer<node_index>();
       const auto seq = in.integer<std::uint64_t>();
+      // A key of another length belongs to another subject that begins with the same bytes.
       if (in.ok && in.rest.empty()) found.push_back({after.subject, lane, seq});
     }
     return found;

@@ -49,6 +49,8 @@ std::vector<digest> ledger_records::new_subtrees(const transaction& tx, block_he
                                                  const digest& execution) {
   std::vector<digest> roots;
   auto right = execution;
+  // A subtree of `2 * size` leaves ends with this block if that number divides the height. Its
+  // left half is stored, and its right half is the root that we have just computed.
   for (std::uint64_t size = 1; height % (2 * size) == 0; size *= 2) {
     right = proofs::node_hash(stored_subtree(tx, height - 2 * size, height - size), right);
     roots.push_back(right);
@@ -59,6 +61,7 @@ std::vector<digest> ledger_records::new_subtrees(const transaction& tx, block_he
 std::vector<std::pair<block_height, digest>> ledger_records::log_edge(const transaction& tx,
                                                                       block_height height) {
   std::vector<std::pair<block_height, digest>> edge;
+  // The edge has one complete subtree for each bit that is set in `height`, the largest first.
   for (block_height first = 0; first < height; first = edge.back().first) {
     const auto end = first + std::bit_floor(height - first);
     edge.emplace_back(end, stored_subtree(tx, first, end));

@@ -16,6 +16,8 @@ namespace ledger_records {
 std::optional<bytes_view> find_block_record(const transaction& tx, block_height height,
                                             block_part part) {
   const auto key = part_key(height, part);
+  // The order matters. An erasure writes its result to `blocks`, so a record there is newer
+  // than its copies in `kept` and in the archive.
   for (const auto in : {blocks, kept})
     if (const auto value = tx.get(in, key)) return value;
   const auto entry = segment_at(tx, height);
@@ -49,6 +51,7 @@ table_record to_table(bytes_view name, bytes_view value) {
 
 std::optional<table_record> find_table(const transaction& tx, std::string_view name) {
   constexpr std::size_t max_full_name_bytes = 2 * limits::max_name_bytes + 1; // contract.table
+  // No table has such a name, and LMDB could refuse it as a key.
   if (name.empty() || name.size() > max_full_name_bytes) return std::nullopt;
   const auto value = tx.get(tables, as_bytes(name));
   if (!value) return std::nullopt;
@@ -84,6 +87,8 @@ stored_row to_row(const table_record& table, bytes_view key, bytes_view value) {
 void first_values_reader::complete(std::span<change> packed) {
   std::map<change_place, change*> replaced; // in this order, each piece is decompressed once
   for (auto& each : packed)
+    // No encoded row is empty, so an empty one shows that `pack` has left out the values. An
+    // execution from the archive or from a peer has them already.
     if (has_first_values(each) && each.after->size() == 0)
       if (const auto second = complete_from_table(each); second.height != 0)
         replaced[second] = &each;
@@ -99,6 +104,7 @@ change_place first_values_reader::complete_from_table(change& packed) {
   }
   const auto key = row_key(table_.number, packed.key);
   const auto value = rows_->get(key);
+  // The key has had a change, so it lacks a record only if it has retired.
   if (!value) return second_change(packed, any_row(tx_, table_, packed.key).last);
   const auto links = to_row_links(key, *value);
   if (links.second.height == 0) packed.after = to_row(table_, key, links).row;
@@ -124,6 +130,7 @@ change_place first_values_reader::second_change(const change& first, change_plac
         .change_at(place.index)
         .previous;
   };
+  // `last` is the second change if the change before it has no predecessor.
   for (auto previous = previous_of(last); previous.height != 0 && previous < last;) {
     const auto earlier = previous_of(previous);
     if (earlier.height == 0) return last;
@@ -178,6 +185,7 @@ stored_block to_block(bytes_view key, bytes_view value) {
 
 ledger_head read_head(const transaction& tx, const ledger_head& genesis) {
   cursor at(tx, blocks);
+  // Of the three records of a height, that of the block sorts last.
   if (!at.last()) return genesis;
   auto stored =
       to_block(height_key(field_reader{at.key()}.integer<block_height>()), at.value());
@@ -232,6 +240,8 @@ block_height end_of_range(const transaction& tx, block_height from, std::size_t 
     const auto record = find_block_record(tx, height, block_part::block);
     if (!record) break;
     taken += record->size();
+    // A peer can verify a range only from its end, which must be a block with a finalization or
+    // a closing block. So the limits apply only after we have found one such block.
     if (end != no_height && (taken > max_bytes || height - from >= max_blocks)) break;
     if (height == closing || find_block_record(tx, height, block_part::finalization))
       end = height;
@@ -355,6 +365,7 @@ result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& direct
   environment::description about;
   about.version = version;
   about.store = "ledger";
+  // In the order of the numbers in ledger_records.hpp.
   about.databases = {"blocks",     "operations", "rows",          "indexes",  "tables",
                      "hidden",     "erasing",    "changed",       "epochs",   "usage",
                      "heads",      "unreadable", "erasure_index", "versions", "runs",
@@ -426,6 +437,7 @@ result<change_page> block_store::changes_of(block_height height, std::uint32_t p
 result<fetched_range> block_store::range(block_height from, std::size_t max_blocks,
                                          std::size_t max_bytes) const {
   return archive_read(*archive_).run(*env_, [&](const read_transaction& tx) {
+    // Height 0 is genesis, which is not stored.
     const auto first = std::max<block_height>(from, 1);
     const auto end = end_of_range(tx, first, max_blocks, max_bytes);
     fetched_range found;
@@ -517,8 +529,12 @@ result<stored_row> table_store::row_at(std::string_view table, bytes_view key,
     past_reader past(tx, table, height);
     const auto record = find_table(tx, table);
     if (!record) return stored_row();
+    // Searching the retired keys can need the archive, so we do it only if some row of the
+    // table has retired after `height`.
     auto now =
         height < record->retired_height ? any_row(tx, *record, key) : one_row(tx, table, key);
+    // A key without a trace may have retired after `height` in a range that we have forgotten.
+    // We must not answer then that its row did not exist.
     if (now.last.height == 0) require_retired_keys(*record, height);
     auto then = past.row(key, std::move(now));
     // Only the history has the creation of a deleted row, and most reads do not need it.
@@ -560,6 +576,8 @@ result<row_page> table_store::rows_at(std::string_view table, block_height heigh
       if (!after_key.empty() && std::ranges::equal(key, after_key)) return true;
       const bool is_full = past.exceeds(page_bytes, max_bytes);
       auto then = is_full ? stored_row{} : past.row(key, now);
+      // At `limit` we go on until we find one more row, so that the last page gets no cursor.
+      // The cursor is the last key that we have visited, even if it had no row at that height.
       if (is_full || (then.row && page.rows.size() == limit)) {
         page.next = last;
         return false;
@@ -620,6 +638,8 @@ result<index_page> table_store::index_scan(std::string_view table, std::uint8_t 
     entries.walk(from, to, descending, [&](bytes_view key, bytes_view value) {
       if (!after.empty() && std::ranges::equal(key, resume_key)) return true;
       auto entry = to_index_entry(key, value);
+      // A key in the range need not match. It has only the start of a long index key, and after
+      // a short one, the row key can continue the prefix.
       if (!starts_with(entry.index_key, prefix)) return true;
       if (page.entries.size() == limit || page_bytes > max_bytes) {
         page.next = page.entries.back().place;
@@ -660,6 +680,8 @@ result<history_page> table_store::history(std::string_view table, bytes_view key
          next = page.entries.back().change.previous) {
       history_entry entry;
       const auto read = [&] { entry = read_history(tx, next); };
+      // If the history leads into a block that the node lacks, we return the changes that we
+      // have. Only a page that would begin with that block fails.
       if (page.entries.empty())
         read();
       else if (!unless_lacking(read))
@@ -694,6 +716,8 @@ result<history_page> table_store::table_history(std::string_view table, change_p
       auto index = all.count(part_kind::change);
       if (height == before.height) index = std::min(index, before.index);
       for (; index > 0; --index) {
+        // The cursor is exclusive, like `before`. So if we stop here, the next page begins with
+        // the change `index - 1`, which we have not returned yet.
         page.next = {height, index};
         if (is_full || page_bytes > max_bytes) return false;
         auto change = all.change_at(index - 1);
@@ -736,6 +760,7 @@ result<void> table_store::add_rows_at(std::string_view table, block_height heigh
                                       table_sum_at& total, std::size_t max_bytes,
                                       const walk_range& within) const {
   const auto add = [&](const read_transaction& tx) {
+    // This body can run again, so `total` changes only when it has succeeded.
     auto sum = total;
     if (sum.last.empty()) sum.content = hash(digest_kind::table, as_bytes(table));
     past_reader past(tx, table, height);
@@ -831,7 +856,8 @@ result<block_height> ledger_view::last_change_of(std::string_view table,
                                                  block_height before) const {
   return environment::guarded([&]() -> block_height {
     if (before == 0) return 0;
-    // `changed` is complete only above the gap.
+    // `changed` is complete only above the blocks that the node lacks. So the last of these
+    // counts as a change, unless we find a newer one.
     auto found = std::min<block_height>(last_incomplete(at_), before - 1);
     const auto record = find_table(at_, table);
     if (record && found + 1 < before)

@@ -25,6 +25,7 @@ class past_reader {
 public:
   past_reader(const transaction& tx, std::string_view table, block_height height)
       : tx_(tx), table_(table), height_(height) {
+    // We undo the changes after `height`, so we need all blocks above it.
     if (height < UINT64_MAX) archive_read::require_no_gap(tx, height + 1);
   }
 

@@ -34,6 +34,9 @@ public:
                const walk_range& within)
       : tx_(tx), height_(height), within_(within), prefix_(row_key(table.number, {})),
         at_(tx, retired) {
+    // A range is stored under its last key, so a seek finds the first range that does not end
+    // below the bound. A descending walk begins there, too, because that range can begin below
+    // the bound. If the table has no such range, it begins with the one before.
     if (!within.descending) {
       at_.seek(row_key(table.number, within.from));
     } else if (const auto end =
@@ -53,6 +56,7 @@ public:
       // No row lies inside a range, so its last key shows on which side of `row` all of it is.
       if (row && (order_of(last_key, *row) > 0) != within_.descending) return true;
       if (is_past_end(range, last_key)) return true;
+      // Rows that had retired by `height_` did not exist then, so their keys are skipped.
       if (range.first.height > height_ && !visit_range(range, visit)) return false;
     }
     return true;
@@ -92,6 +96,8 @@ retired_range to_retired_range(bytes_view key, bytes_view value) {
   retired_range range{take_place(in)};
   range.count = static_cast<std::uint32_t>(in.varint());
   range.is_transient = in.integer<std::uint8_t>() != 0;
+  // A range of one key does not repeat it. We take it from the key of the record, after the
+  // number of the table.
   range.first_key = to_bytes(range.count == 1 ? key.subspan(sizeof(std::uint16_t)) : in.rest);
   if (!in.ok) fail_damaged(retired_kind, key, "too short");
   return range;
@@ -120,6 +126,7 @@ stored_row any_row(const transaction& tx, const table_record& table, bytes_view 
   const auto changes = execution_with(tx, range);
   const auto index = range.first.index + count_below(changes, range, key);
   const auto found = changes.change_at(index);
+  // The range also spans keys that were never used.
   if (order_of(found.key, key) != 0) return {};
   return {std::nullopt, {range.first.height, index}, found.created};
 }

@@ -88,6 +88,7 @@ void environment::end_saving() {
   saves_backlog_ = false;
   const auto erased = guarded([&] {
     write_locked([&](write_transaction& tx) {
+      // `converting_key` is a prefix of the keys of all lists, so one range covers it and them.
       erase_range(tx, about_.databases.size(), as_bytes(converting_key),
                   backlog_key(UINT64_MAX));
     });

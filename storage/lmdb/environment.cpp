@@ -303,6 +303,7 @@ bool cursor::move(MDB_cursor_op operation) {
 bool cursor::seek(bytes_view key) {
   key_ = transaction_.key_for_file(in_, key);
   steps_ = 0;
+  // LMDB refuses to search for an empty key.
   return move(key.empty() ? MDB_FIRST : MDB_SET_RANGE);
 }
 
@@ -348,6 +349,8 @@ bool cursor::insert(bytes_view key, bytes_view value) {
 }
 
 void cursor::erase() {
+  // A rewrite or a backup must learn the key that we delete. We ask LMDB for it, because `key_`
+  // is not valid after a write.
   if (changed_ && move(MDB_GET_CURRENT))
     changed_->add(in_, transaction_.key_for_file(in_, key_), 0);
   check_write(env_, mdb_cursor_del(raw_, 0));
@@ -378,6 +381,7 @@ std::shared_ptr<file_copy> environment::current_copy() const {
 }
 
 error environment::describe_lmdb(int code, std::string_view doing) const {
+  // The environment may still be creating its file, which is in the subdirectory until then.
   if (code == EIO
       && (disk_is_full(directory_ / "data.mdb")
           || disk_is_full(directory_ / rebuilt_name / "data.mdb")))
@@ -441,6 +445,7 @@ std::optional<bytes> environment::convert(database in, bytes_view key, bytes_vie
 
 std::optional<bytes> environment::convert_key(database in, bytes_view key, std::uint32_t from,
                                               std::uint32_t to) const {
+  // No record has an empty key. It stands for the beginning of a database in every format.
   if (from == to || in == about_.databases.size() || key.empty()) return std::nullopt;
   if (from < store_formats::first || from > formats().newest()) check_format(from);
   return formats().convert_key({about_.store, about_.databases[in], key, {}}, from, to);
@@ -661,6 +666,8 @@ result<std::unique_ptr<environment>> environment::open(const std::filesystem::pa
     }
     env->open_for_writing(directory);
     env->open_databases(/*fresh=*/false);
+    // If the copy of a conversion is gone, the conversion must begin again. The keys that were
+    // saved for it are then useless.
     if (!resumes) env->end_saving();
     return env;
   });
@@ -711,6 +718,8 @@ void environment::write_locked(const std::function<void(write_transaction&)>& bo
 
 result<void> environment::write(const std::function<void(write_transaction&)>& body) {
   return guarded([&] {
+    // This comes before we lock `writing_`. It locks the mutex of the copy, and the rewrite
+    // takes these two locks in that order, too.
     if (const auto copy = current_copy()) copy->limit_backlog();
     const std::lock_guard one_at_a_time(writing_);
     write_locked(body);

@@ -73,6 +73,9 @@ std::vector<bytes> journal::read(std::uint64_t generation) const {
       if (written_in > generation) damaged("is newer than data.mdb");
       if (written_in == generation) put_bytes(content, sector.rest);
     }
+    // `content` has only the sectors of the current generation. If there are any, all pages
+    // before this one must be complete entries. If some are missing, the page is unused or its
+    // write was interrupted, and we skip it.
     if (!content.empty() && page != entries.size())
       damaged("lacks entry " + std::to_string(entries.size()));
     if (content.size() < page_content_bytes) continue;
@@ -107,6 +110,7 @@ void journal::write(std::size_t page, bytes_view content) {
     ::fcntl(descriptor_, F_SETFL, O_DIRECT);
   }
   TALLYMESH_INVARIANT(content.size() % page_bytes == 0);
+  // O_DIRECT needs a buffer that is aligned like the blocks of the disk.
   struct alignas(page_bytes) aligned_page {
     std::uint8_t content[page_bytes];
   };

@@ -38,6 +38,8 @@ public:
   /// The next entry takes the first page. `append` accepts entries from now until `end`.
   void begin(std::uint64_t generation);
   bool is_unused() const { return entries_ == 0; } ///< since `begin`
+  /// Marks the journal as full, so that `append` refuses all entries until the next `begin`. A
+  /// new object is in this state, too.
   void end() { entries_ = max_entries; }
   /// Writes and syncs. False if the entry does not fit, or outside a generation. Fails with
   /// storage, and then fails forever: a second sync could succeed although data is lost.

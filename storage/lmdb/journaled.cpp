@@ -19,6 +19,8 @@ std::uint64_t read_generation(const transaction& tx) {
 } // namespace
 
 std::optional<bytes_view> journaled::snapshot::get(const bytes& key) const {
+  // A commit clears `newest` only after its transaction, which may have replaced a record. In
+  // between, both have the key, and LMDB has the newer value.
   if (const auto value = committed.get(records, key)) return value;
   const auto at = newest.find(key);
   return at == newest.end() ? std::nullopt : std::optional<bytes_view>(at->second);
@@ -91,6 +93,8 @@ result<void> journaled::commit(const change_function& also) {
     generation = read_generation(tx);
     if (!renew) return;
     ++generation;
+    // The file must be on disk before the first generation is, because `load` takes a missing
+    // file for damage from then on.
     if (generation == 1) file_.create();
     const auto key = as_bytes(generation_key);
     tx.put(generations, key, seal_record(generation_kind, key, height_key(generation)));

@@ -35,6 +35,8 @@ private:
     const auto bit = [&](int shift) { return std::uint64_t{1} << (hash >> shift & 63); };
     return bit(0) | bit(6) | bit(12) | bit(18);
   }
+  /// Scales the upper 32 bits of the hash to the number of words, which needs no division.
+  /// `bits_of` uses the lower bits, so the two are independent.
   std::size_t index_of(std::uint64_t hash) const { return (hash >> 32) * words_.size() >> 32; }
 
   std::vector<std::atomic<std::uint64_t>> words_;

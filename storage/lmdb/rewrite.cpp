@@ -46,6 +46,7 @@ void file_copy::follow_writes(bool follows) {
 
 void file_copy::begin(std::optional<mesh_version> version) {
   TALLYMESH_INVARIANT(store_.current_copy() == nullptr);
+  // A store never returns to an earlier format, and without a version it keeps its own.
   const auto format = std::max(store_.format(), store_.formats().of(version.value_or(0)));
   converts_ = format != store_.format();
   if (converts_ && resume(format)) return;
@@ -60,6 +61,7 @@ void file_copy::begin(std::optional<mesh_version> version) {
   target_.reset(new environment(directory_, store_.about_));
   target_->file_->format = format;
   const auto created = environment::guarded([&] {
+    // The second argument gives the new directory the permissions of the store's.
     std::filesystem::create_directory(directory_, store_.directory_);
     // After a crash, the copy of a plain rewrite is thrown away, so LMDB need not sync it. That
     // of a conversion is used again, and stays intact only with LMDB's own syncs.
@@ -105,6 +107,8 @@ void file_copy::note(changed_keys changed) {
   const std::lock_guard lock(backlog_mutex_);
   std::ranges::move(changed.keys, std::back_inserter(backlog_.keys));
   backlog_.cost_bytes += changed.cost_bytes;
+  // A transaction that changed nothing does not use up its id. If we reported that id as
+  // copied, the store could remove the saved keys of the next write too early.
   if (!changed.keys.empty()) backlog_.last_id = changed.last_id;
 }
 
@@ -144,6 +148,8 @@ void file_copy::copy(std::size_t max_bytes) {
     const std::lock_guard lock(backlog_mutex_);
     std::swap(changed, backlog_);
   }
+  // A conversion that has resumed also has keys from before the restart. There can be very
+  // many, so each step takes only about `max_bytes` of them.
   const auto max_cost_bytes = changed.cost_bytes + max_bytes;
   while (changed.cost_bytes < max_cost_bytes && !saved_keys_.empty()) {
     changed.add(saved_keys_.back().first, saved_keys_.back().second, /*value_bytes=*/0);
@@ -164,6 +170,8 @@ void file_copy::copy(std::size_t max_bytes) {
     for (std::size_t copied = 0; in < databases; ++in, last_key.clear()) {
       cursor source(from, in), destination(to, in);
       const auto position = from.key_from_file(in, last_key);
+      // The position is the last key that we have copied. The store may have deleted it since,
+      // and then the cursor is already at the next one.
       bool more = source.seek(position);
       if (more && std::ranges::equal(source.key(), position)) more = source.next();
       for (; more; more = source.next()) {
@@ -225,6 +233,7 @@ bool file_copy::replace_file() {
   // The log for backups can still name erased keys, and its transaction ids are those of the
   // old file.
   store_.log_.clear();
+  // The copy is about to become the store, so LMDB must sync its commits from now on.
   if (const int code = mdb_env_set_flags(target_->file_->env, MDB_NOSYNC, 0))
     store_.fail_lmdb(code, "rewriting");
   const auto renamed = environment::guarded([&] {

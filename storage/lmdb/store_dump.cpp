@@ -81,7 +81,9 @@ store_dump::store_dump(const std::filesystem::path& directory)
   is_found(mdb_env_set_maxdbs(raw, environment::max_databases));
   is_found(mdb_env_open(raw, directory.c_str(), MDB_RDONLY | MDB_NOTLS, 0600));
   auto tx = begin();
+  // `log_` has its lock already, so the node logs each transaction after this snapshot.
   repaired_id_ = mdb_txn_id(tx.get());
+  // The keys of LMDB's unnamed database are the names of the others.
   MDB_dbi main = 0;
   is_found(mdb_dbi_open(tx.get(), nullptr, 0, &main));
   {
@@ -167,6 +169,8 @@ bytes store_dump::last_key(std::string_view store, const std::string& name) cons
 
 bytes store_dump::next() {
   bytes out;
+  // The first part begins with the names of the databases. `meta`, the last one, is not named,
+  // because every store has it.
   if (copied_bytes_ == 0)
     for (std::size_t i = 0; i + 1 < sources_.size(); ++i)
       put_dump_record(out, {dump_action::name, i, as_bytes(sources_[i].name)});
@@ -211,6 +215,8 @@ void store_dump::copy(MDB_txn* tx, bytes& out) {
 bool store_dump::repair(MDB_txn* tx, bytes& out) {
   const auto newest_id = mdb_txn_id(tx);
   std::size_t count = 0;
+  // The limits keep the transaction short. They do not apply once we have reached its id,
+  // because only the remaining entries with this id separate us from a complete dump.
   while (repaired_id_ == newest_id
          || (count < max_repaired_keys && out.size() < dump_part_bytes)) {
     write_log_reader::key_set keys;
@@ -230,6 +236,7 @@ bool store_dump::repair(MDB_txn* tx, bytes& out) {
       put_dump_record(out, {exists ? dump_action::put : dump_action::erase, number, written,
                             exists ? bytes_in(value) : bytes_view()});
     }
+    // An entry without keys counts, too, so that the limit also ends a long series of them.
     count += keys.size() + 1;
   }
   return false;
@@ -270,6 +277,7 @@ void store_loader::write_complete_records() {
   bytes_view rest = pending_;
   while (const auto record = take_dump_record(rest)) {
     if (has_ended_) refuse("continues after its end");
+    // The number after those of the named databases is valid: it stands for `meta`.
     if (record->action < dump_action::name || record->action > dump_action::end
         || record->number > names.size())
       refuse("has an invalid record");
@@ -282,6 +290,9 @@ void store_loader::write_complete_records() {
       names.push_back(name);
       continue;
     }
+    // The first other record shows that all databases are named. The new store has the newest
+    // format, so it converts nothing that we write. The dump brings its own mark, which then
+    // tells the true format of the records.
     if (!env_) {
       auto opened = environment::open(directory_, about_);
       if (!opened) throw failure{opened.error()};

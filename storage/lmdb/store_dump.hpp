@@ -36,6 +36,7 @@ private:
   struct source {
     std::string name;
     MDB_dbi handle = 0;
+    /// While copying, the last key in the dump. `finish` sets it to the highest key.
     bytes last_key{};
   };
 

@@ -25,7 +25,8 @@ bool clear_write_log(const file_descriptor& file) {
   return ::lseek(file.get(), 0, SEEK_END) == 0 || ::ftruncate(file.get(), 0) == 0;
 }
 
-/// Nothing if the file ends earlier.
+/// Reads `size` bytes at `offset`. None if the file ends earlier, for example because the node
+/// is still writing this entry.
 std::optional<bytes> read_log_part(const file_descriptor& file, std::uint64_t offset,
                                    std::uint64_t size) {
   const auto end = ::lseek(file.get(), 0, SEEK_END);
@@ -96,6 +97,8 @@ std::optional<std::uint64_t> write_log_reader::read(std::uint64_t newest_id, key
   if (!entry) return std::nullopt;
   field_reader in{open_record(log_entry_kind, {}, *entry)};
   const auto id = in.varint();
+  // The node logs a transaction before it commits. The caller's snapshot does not have this one
+  // yet, so we leave the entry for a later call.
   if (id > newest_id) return std::nullopt;
   std::vector<std::string> names;
   for (auto count = in.varint(); count > 0 && in.ok; --count)

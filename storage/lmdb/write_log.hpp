@@ -46,6 +46,7 @@ public:
 
 private:
   file_descriptor file_;
+  /// `may_have_entries_` begins as true, because an earlier process may have left entries.
   bool is_followed_ = false, may_have_entries_ = true;
 };
 

@@ -79,6 +79,8 @@ private:
     entry content;
     std::size_t source; ///< 0 is the tree; the newest run is the highest
   };
+  // The order of the heap, whose front is the next key in our direction. Among copies of one
+  // key, that of the newest source comes first.
   struct is_later {
     bool descending;
     bool operator()(const head& a, const head& b) const {
@@ -144,6 +146,7 @@ keyspace_reader::keyspace_reader(const transaction& tx, keyspace space)
 std::optional<bytes_view> keyspace_reader::get(bytes_view key) {
   const auto rest = key.subspan(space_.prefix.size());
   const auto hash = runs_.empty() ? 0 : key_filter::hash(rest);
+  // Each filter costs a cache miss. If we ask for all of them first, these waits overlap.
   for (const auto& each : runs_)
     if (each.keys) each.keys->prefetch(hash);
   for (auto newest = runs_.rbegin(); newest != runs_.rend(); ++newest) {
@@ -226,6 +229,8 @@ void keyspace_writer::erase(bytes_view key) {
 void keyspace_writer::drop_old_copies(bytes_view key) {
   const auto found = get(key);
   if (!found) return;
+  // The view ends with our first write, so we copy the value. If no run has the key, the tree
+  // has its only copy, and nothing is to be done.
   const auto newest = to_bytes(*found);
   if (erase_from_runs(key)) tree_.put(key, newest);
 }
@@ -241,6 +246,7 @@ bool keyspace_writer::is_scattered() {
   prefixed_key whole(space_);
   for (std::size_t sample = 0; sample < samples; ++sample) {
     const auto index = sample * (pending_.size() - 1) / samples;
+    // Two neighbours are distant if the tree has more than `max_distance` keys between them.
     tree_.seek(whole(pending_[index].key));
     const auto neighbour = whole(pending_[index + 1].key);
     const auto is_between = [&] {
@@ -325,6 +331,7 @@ void keyspace_writer::begin_merge_into_tree() {
 void keyspace_writer::begin_merges_of_levels() {
   for (std::size_t first = 0; first + fan_in <= runs_.size(); ++first) {
     const auto level = runs_[first].level;
+    // The last condition excludes a run that another merge is still filling.
     const auto can_join = [&](const run& candidate) {
       return candidate.level == level && candidate.target == 0
              && std::ranges::count(runs_, candidate.id, &run::target) == 0;

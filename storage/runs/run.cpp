@@ -58,6 +58,8 @@ page_view::page_view(bytes_view key, bytes_view value) {
 }
 
 entry page_view::operator[](std::size_t index) const {
+  // `ends_` has two big-endian u16 for each entry: the end of its key, and that of its value.
+  // An entry begins where the value before it ends.
   const auto end_at = [&](std::size_t number) -> std::size_t {
     return ends_[2 * number] << 8 | ends_[2 * number + 1];
   };
@@ -95,6 +97,8 @@ bool run_cursor::seek(bytes_view key) {
   return true;
 }
 
+/// If the run has a key that is not below `key`, the result is the entry before that one.
+/// Otherwise it is the last entry of the run, in the page before those of the next id.
 bool run_cursor::seek_before(std::optional<bytes_view> key) {
   if (key && seek(*key)) return previous();
   if (!enter_page(at_.seek_before(page_key(run_ + 1, {})))) return false;
@@ -155,6 +159,8 @@ std::size_t erase_from_run(write_transaction& tx, database in, std::uint64_t run
       const auto begin = page.count_below(first);
       auto end = page.count_below(last);
       if (end < page.size() && order_of(page[end].key, last) == 0) ++end;
+      // The last key of this page is not below `first`. So if the page has no key of the range,
+      // that key is above `last`, and so are all later pages.
       if (begin == end) break;
       for (std::size_t i = 0; i < page.size(); ++i)
         if (i < begin || i >= end) remaining.add(page[i]);
@@ -162,6 +168,8 @@ std::size_t erase_from_run(write_transaction& tx, database in, std::uint64_t run
       at.erase();
     }
   }
+  // These keys need not be the highest of the run. They fill the gap that the removed pages
+  // have left, so the new pages overlap no others.
   append_to_run(tx, in, run, remaining);
   return erased;
 }

@@ -23,6 +23,7 @@ bool is_temporary(const error& failure) {
 
 result<std::string> successful_body(http_client& gateway, const http_request& request) {
   TALLYMESH_TRY(auto response, gateway.send(request));
+  // "Not found" is an answer from the node's tables, too, and can be as old as any other.
   if (const auto& warn = gateway.target().on_stale;
       warn && response.stale_for && request.method == http_method::get
       && (response.status == 200 || response.status == 404))
@@ -79,10 +80,13 @@ result<bool> read_stream(http_client& gateway, const std::string& path, event_fi
        }});
   if (!wants_more) {
     auto failure = wants_more.error();
+    // A stream that has got beyond its first id has made progress, so `follow` opens another
+    // one. Otherwise the attempt has failed, and counts against the time for retries.
     if (is_temporary(failure) && ids > 1) return true;
     failure.context.insert(0, gateway.target().url() + ": ");
     return failure;
   }
+  // If the visitor has stopped, `ended` is only the error of our own cancellation.
   if (ids > 0 || !*wants_more) return wants_more;
   if (!ended) return ended.error();
   return make_error(errc::unavailable,
@@ -125,6 +129,7 @@ result<void> connection::repeat(retry policy, std::chrono::milliseconds timeout,
         failure.context += "; gave up after " + std::to_string(retry_for.count()) + " s";
       return failure;
     }
+    // Only after the first round, so that a request reports its waiting once.
     if (attempts == round && options_.on_waiting) options_.on_waiting(failure);
     std::this_thread::sleep_for(retry_pause);
   }
@@ -157,6 +162,7 @@ std::string connection::read_path(const std::string& path, parameters query) con
   };
   const auto level = gateways_.front().target().consistency;
   const bool asks_quorum = level == consistency::latest && !has("at") && !has("min_height");
+  // `bounded` is the default of the node, so we need not name it.
   if (!has("consistency") && (asks_quorum || level == consistency::local))
     query.emplace_back("consistency", to_string(level));
   if (!has("min_height") && min_height_ > 0) query.emplace_back("min_height", min_height_);
@@ -255,6 +261,8 @@ std::string connection::table_path(std::string_view table, const row_key& key) {
 
 result<std::optional<row>> connection::find_row(std::string_view table, const row_key& key) {
   auto answer = row_details(table, key);
+  // Only the node's code "not_found" means that there is no such row. Other errors can have the
+  // status 404, too.
   if (!answer && answer.error().name() != "not_found") return answer.error();
   if (!answer) return std::optional<row>();
   return std::optional(row::from(std::move(*answer)));
@@ -264,6 +272,7 @@ result<void> connection::each_row(std::string_view table, parameters conditions,
                                   const std::function<bool(const row&)>& visit,
                                   std::size_t page_rows) {
   conditions.emplace_back("limit", page_rows);
+  // The parameter is left out while it has no value, so the first page has no cursor.
   auto& cursor = conditions.emplace_back("after", std::nullopt).value;
   do {
     TALLYMESH_TRY(auto page, row_page(table, conditions));
@@ -285,6 +294,7 @@ connection::digests_at(std::optional<std::uint64_t> height,
     if (!page.next)
       return api::table_digests{page.height, page.salt_digest, page.execution,
                                 std::move(tables)};
+    // All pages must be of the height that the first one had.
     query = {{"at", page.height}, {"after", page.next}};
   }
 }
@@ -314,6 +324,8 @@ result<void> connection::follow(event_filter filter,
           TALLYMESH_TRY(wants_more, read_stream(gateway, path, filter, visit));
           return {};
         }));
+    // The stream has broken after it had begun. `repeat` counts that as a success and stays at
+    // its gateway, so we move on here.
     if (!wants_more) return {};
     current_ = (current_ + 1) % gateways_.size();
     std::this_thread::sleep_for(retry_pause);

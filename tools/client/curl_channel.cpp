@@ -1,3 +1,5 @@
+// The `channel` that uses libcurl, with OpenSSL for TLS. A channel keeps the connection and the
+// trusted certificates, and a `transfer` carries out one request.
 #include "tools/client/channel.hpp"
 
 #include <algorithm>
@@ -129,7 +131,8 @@ private:
   }
 
   /// By default, libcurl follows no redirects and reads no .netrc. But it would take a proxy
-  /// from the environment, which must not get the token.
+  /// from the environment, which must not get the token. It need not load any authorities,
+  /// because `on_handshake` sets ours. The name in a pinned certificate is not checked.
   bool set_connection_options() {
     const auto connect_time = std::clamp(request_.timeout, 1ms, max_connect_time)
                               + (is_ip_address(gateway_.host) ? 0ms : lookup_time);
@@ -195,6 +198,8 @@ private:
     self.header_bytes_ += size;
     if (self.header_bytes_ > max_header_bytes) return CURL_WRITEFUNC_ERROR;
     const std::string_view line(data, size);
+    // An empty line ends a head. A status below 200 belongs to an interim response, which the
+    // final one will follow.
     if (line != "\r\n" && line != "\n") return size;
     if (const auto status = self.number(CURLINFO_RESPONSE_CODE); status >= 200)
       self.status_ = static_cast<unsigned>(status);

@@ -25,6 +25,7 @@ result<std::vector<event>> event_parser::feed(std::string_view piece) {
       read_field(std::exchange(line_, {}));
       continue;
     }
+    // An empty line ends an event. One without a kind has no data to parse.
     auto data = kind_.empty() ? json::value() : text::parse_json(data_);
     if (!data)
       return make_error(errc::malformed, "the data of an event " + data.error().context);

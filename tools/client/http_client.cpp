@@ -23,6 +23,7 @@ result<http_target> http_target::from_url(std::string_view url) {
       errc::bad_config, "the URL " + std::string(url.substr(0, 100))
                             + " is invalid, expected http://HOST:PORT or https://HOST:PORT");
   const auto parts = boost::urls::parse_absolute_uri(url);
+  // The only path that we accept is a single "/".
   if (!parts || (parts->scheme() != "http" && parts->scheme() != "https")
       || parts->has_userinfo() || parts->has_query() || parts->encoded_path().size() > 1)
     return refused;

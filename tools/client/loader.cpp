@@ -67,6 +67,8 @@ public:
     if (key_hash == 0) return true;
     const chain_position reached{executed.height, executed.position};
     auto& last = last_by_key_[key_hash];
+    // A row that is out of order will be executed again. So it counts as postponed, and the
+    // later rows with its key must follow it.
     last = reached < last ? not_final : reached;
     return last == reached;
   }
@@ -236,6 +238,7 @@ bool loader::enqueue(lane& gateway_lane, pending entry,
                 : entry.text.size();
   if (gateway_lane.filling.size() >= settings_.request_rows
       || gateway_lane.filling_bytes + size_bytes > max_request_bytes) {
+    // The caller may be two windows ahead of the threads. This bounds the memory.
     wait_while([&] { return gateway_lane.queue.size() >= 2 * gateway_lane.window; });
     close(gateway_lane);
     changed_.notify_all();
@@ -253,6 +256,7 @@ bool loader::enqueue(lane& gateway_lane, pending entry,
     wait_while([&] { return open_keys_.contains(entry.key_hash); });
     open_keys_[entry.key_hash] = gateway_lane.filling_number;
   }
+  // The extra byte is the line break after the operation.
   gateway_lane.filling_bytes += size_bytes + 1;
   gateway_lane.filling.push_back(std::move(entry));
   return !failure_;
@@ -297,6 +301,7 @@ void loader::work(lane& gateway_lane) {
     // Do not count idle time as time without an answer.
     if (gateway_lane.busy == 0) gateway_lane.last_receipt = clock::now();
     ++gateway_lane.busy;
+    // A set can only store rows, not call an action. A verifier needs a receipt for each row.
     const bool uses_sets = stored_in_a_row_ >= rows_before_sets && !settings_.calls
                            && !gateway_lane.gateway.verifier;
     auto set_rows = uses_sets ? set_rows_ : 0;
@@ -314,6 +319,7 @@ void loader::work(lane& gateway_lane) {
     for (const auto& each : rows)
       size_bytes += each.text.size();
     const auto sent_at = clock::now();
+    // If this fails, `failure_` is set, which ends the loop in its next round.
     send(gateway_lane, node, rows);
     const bool was_quick = clock::now() - sent_at < quick_answer;
     lock.lock();
@@ -443,6 +449,8 @@ void loader::count_receipt(const pending& entry, const receipt& executed) {
     return refuse(entry, executed.step.value_or(0), std::move(why), executed.result);
   }
   std::uint64_t stored = executed.result == "no_change" ? 0 : entry.rows.size();
+  // Some rows of a transaction can be unchanged, and the receipt counts only the others. An
+  // action can store any number of rows, so its count says nothing about ours.
   if (stored > 1 && !settings_.calls) stored = std::min(stored, executed.effects.stored);
   count_stored(entry.id, stored, entry.rows.size() - stored);
 }
@@ -465,6 +473,7 @@ void loader::count_set(const pending& set, const receipt* executed, std::string_
   const auto size = set.members.size();
   const bool has_run = executed && (executed->ok || code == "rows_refused");
   const auto first_refused = executed ? executed->step.value_or(0) : 0;
+  // A row is open if it must be sent again. The result numbers the refused rows from 1.
   std::vector<bool> is_open(size, !has_run);
   if (has_run && first_refused > 0 && executed->returned) {
     for (const auto& group : text::list_at(executed->returned->json, "refused"))
@@ -513,6 +522,8 @@ bool loader::account(lane& gateway_lane, chunk& rows, std::string_view answer) {
     // If the answer is for another row, the request was truncated: repeat the rest.
     const auto has_id = [&](const auto& alternative) { return alternative.id == rows[at].id; };
     if (!by_line && !std::visit(has_id, *parsed)) break;
+    // An earlier row with this key has no result yet. So we ignore the answer for this one, and
+    // ask again, when we can compare the two receipts.
     if (auto& row = rows[at]; order.follows_postponed(row.key_hash)) {
       again.push_back(std::move(row));
       continue;
@@ -547,6 +558,7 @@ bool loader::account(lane& gateway_lane, chunk& rows, std::string_view answer) {
   }
   std::move(rows.begin() + static_cast<std::ptrdiff_t>(at), rows.end(),
             std::back_inserter(again));
+  // The single rows from a set are new operations, and need no pause before they are sent.
   const bool is_answered = again.empty();
   rows = std::move(of_sets);
   std::ranges::move(again, std::back_inserter(rows));

@@ -165,6 +165,7 @@ private:
   void refuse(const pending& entry, std::size_t step, std::string why,
               std::string outcome = {});
   void count_receipt(const pending& entry, const receipt& executed);
+  /// Moves the lane's `filling` chunk to its queue, even if it is not full.
   void close(lane& gateway_lane);
 
   table_name table_;

@@ -140,6 +140,8 @@ result<request_signer::draft> request_signer::read(connection& node, std::string
        steps.empty() ? std::span(&*request, 1) : std::span(steps.data(), steps.size())) {
     const auto name = text::text_at(step, "contract");
     const auto learnt = learn(node, name);
+    // An unknown contract is a mistake in the operation, not an error of signing. Such an
+    // operation stays unsigned, and the node explains what is wrong with it.
     if (!learnt && learnt.error().code != errc::not_found) return learnt.error();
     if (learnt && !out.find_contract(name)) out.contracts.push_back(known_->contracts.at(name));
   }
@@ -156,6 +158,7 @@ result<request_signer::draft> request_signer::read(connection& node, std::string
                       .is_before_signing = true})
                      .read_json(text);
   if (!checked.content) out.refusal = checked.content.error();
+  // The signature covers the id, so we cannot sign an operation that leaves its id to the node.
   if (!checked.content || !checked.client_id) return out;
   out.text = std::move(text);
   out.typed = std::move(*checked.content);
@@ -194,6 +197,8 @@ result<void> request_signer::encrypt(connection& node, std::vector<draft>& draft
     TALLYMESH_TRY(const auto answer, api::parse<preparation>(take_line(rest)));
     TALLYMESH_TRY(auto request, text::parse_json(each.text));
     TALLYMESH_CHECK(take_ciphertexts(each.arguments(), answer, known_->chain, request));
+    // `take_ciphertexts` has changed both `decoded` and `request`. The signature is computed
+    // from the typed arguments, and the text is sent, so both need the ciphertexts.
     each.typed->arguments = each.decoded;
     each.text = json::serialize(request);
   }

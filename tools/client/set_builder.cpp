@@ -30,6 +30,7 @@ bool set_builder::add(std::string_view object, std::string_view expect) {
   names_.clear();
   values_.clear();
   auto size = encoded_bytes_ + 2 * expect.size();
+  // Each round takes one name and its value. `size` estimates the encoded operation.
   char separator = ',';
   for (; separator == ','; size += value_bytes) {
     if (move_token(object, names_) != ':') return false;
