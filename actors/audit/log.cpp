@@ -40,7 +40,9 @@ std::string lines_of(std::span<const api::audit_entry> entries) {
   return lines;
 }
 
-/// Equal for entries that differ only in their time and their counts.
+/// Equal for entries that differ only in their time and their counts. The result of a
+/// comparison is an exception: its numbers of rows and differences describe one comparison, and
+/// must not be added up. So they are part of the key, and only equal results share a sum.
 std::string sum_key(const api::audit_entry& entry) {
   std::string key;
   key.reserve(128);
@@ -90,6 +92,7 @@ std::string log::share_of(const std::string& account) const {
 
 token_bucket& log::quota_of(const std::string& account) {
   const auto per_day = settings.account_bytes_per_day;
+  // The bucket holds the bytes of a day. The last argument is its refill in a second.
   return quotas_.try_emplace(share_of(account), per_day, per_day * 1000 / day_ms).first->second;
 }
 
@@ -116,6 +119,8 @@ void log::add_to_sum(api::audit_entry entry, bool is_limited) {
   const std::lock_guard lock(sums_mutex_);
   auto sum = sums_.find(key);
   if (sum == sums_.end()) {
+    // Beyond the limit, the entry is still counted. It loses the details that a client can
+    // vary, so that further entries fall into the same few sums.
     if (is_limited && !has_room_for(entry)) {
       entry.address = "*";
       // No flood may hide whose token an administrator has made. There are few such entries.
@@ -131,6 +136,7 @@ void log::add_to_sum(api::audit_entry entry, bool is_limited) {
   }
   sum->second.time_ms = std::min(sum->second.time_ms, entry.time_ms);
   sum->second.requests += entry.requests;
+  // The rows of a comparison are not added up; see `sum_key`.
   if (!entry.differences) sum->second.rows += entry.rows;
 }
 
@@ -157,6 +163,9 @@ void log::flush() {
     add_to_sum(std::move(entry), /*is_limited=*/false);
 }
 
+/// Each flush writes sums as lines that could otherwise have grown further. An auditor who
+/// searches again and again could fill the log in this way, so each flush costs its account the
+/// bytes of a line.
 void log::flush_for(const std::string& account) {
   if (const std::lock_guard lock(file_mutex_);
       !quota_of(account).take(usual_line_bytes, monotonic_us()))
@@ -174,7 +183,8 @@ result<void> log::append(std::string_view& lines) {
   }
   is_dirty_ |= done > 0;
   // Only whole lines are counted. If half a line was written, the file is longer than
-  // `size_bytes_`. `prepare_file` notices that, and the next entry begins a new file.
+  // `size_bytes_`. `prepare_file` notices that, and the next entry begins a new file. If not
+  // even one line is whole, `rfind` returns `npos`, and `npos + 1` is 0.
   const auto whole_bytes = lines.substr(0, done).rfind('\n') + 1;
   size_bytes_ += whole_bytes;
   lines.remove_prefix(whole_bytes);
@@ -211,12 +221,16 @@ result<void> log::open_file(std::int64_t now_ms) {
   if (::mkdir(directory.c_str(), 0700) != 0 && errno != EEXIST)
     return file_error("create", directory);
   file_descriptor created;
+  // A name is a time in milliseconds, and we count up until one is free. That of our last file
+  // is skipped even if the file is gone.
   for (auto name_ms = now_ms + (now_ms == opened_ms_ ? 1 : 0); !created; ++name_ms) {
     path_ = directory / file_name_at(name_ms);
     created = file_descriptor(
         ::open(path_.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
     if (!created && errno != EEXIST) return file_error("create a file in", directory);
   }
+  // The new file survives a power loss only if its directory is synced. That directory may be
+  // new as well, so its parent is synced, too.
   for (const auto& parent : {directory, directory.parent_path()})
     ::fsync(file_descriptor(::open(parent.c_str(), O_RDONLY | O_CLOEXEC)).get());
   file_ = std::make_shared<file_descriptor>(std::move(created));
@@ -241,6 +255,8 @@ void log::sync() {
 void log::remove_expired(std::int64_t now_ms) const {
   const auto files = list_files(directory);
   if (!files) return;
+  // Names sort by the time of creation, but a file gets entries until the end of that day. The
+  // margin of `max_anchor_delay_ms`, two days, is more than that, so no entry goes early.
   const auto oldest = file_name_at(now_ms - settings.keep_days * day_ms - max_anchor_delay_ms);
   for (const auto& file : *files)
     if (file.name < oldest) ::unlink((directory / file.name).c_str());

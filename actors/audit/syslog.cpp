@@ -15,6 +15,7 @@ syslog_forwarder::syslog_forwarder(const log& source) : source_(source) {
 result<void> syslog_forwarder::forward() {
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(500);
   TALLYMESH_TRY(const auto files, list_files(source_.directory));
+  // The files are in the order of their names. We forget those that have expired.
   if (!files.empty())
     sent_bytes_.erase(sent_bytes_.begin(), sent_bytes_.lower_bound(files.front().name));
   for (const auto& file : files) {

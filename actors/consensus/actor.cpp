@@ -118,6 +118,9 @@ void flush(self_ptr self) {
                   },
               });
   auto current = state.machine->take_snapshot();
+  // S16.7: a node that may have lost blocks serves clients again when its peers confirm that it
+  // has caught up. The height of that confirmation is forgotten afterwards, because the node
+  // can begin another bootstrap (`observe_from_now_on`).
   if (!context.is_bootstrapping) state.caught_up_height.reset();
   if (context.is_bootstrapping && current.is_up_to_date)
     if (const auto done = node::try_end_bootstrap(context, state.caught_up_height); !done)

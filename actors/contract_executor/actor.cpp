@@ -133,6 +133,9 @@ void choose_witnesses(actor_state& state, std::optional<node_index> only) {
 
 /// S30.5: the source of a recovery, if the plan makes it the only witness of this height.
 std::optional<node_index> only_witness_of(const actor_state& state, block_height height) {
+  // Only the plan that has begun the newest epoch counts, and only at its other participants.
+  // The source is the witness of the heights from above `shared_height` up to the recovery
+  // block.
   const auto* plan =
       find_plan(state.context->genesis().recoveries, state.epoch->newest.epoch - 1);
   if (!plan || !plan->terms.next.find(state.context->self())
@@ -146,7 +149,9 @@ std::optional<node_index> only_witness_of(const actor_state& state, block_height
 void begin_epoch(actor_state& state) {
   state.epoch = state.context->epoch();
   const auto& members = state.epoch->members;
-  // S40.6: a node that joins does not need the VM of genesis.
+  // This program must have the VM of the epoch. But a node that is held may join from a
+  // checkpoint, and then does not need the VM of genesis (S40.6). If it does not join,
+  // `execute_atom` repeats the check.
   if (const auto carried = contracts::check_vm(members.vm.version, members.vm.prices);
       !carried && !state.is_held)
     node::end_process(carried.error(), "epoch " + std::to_string(members.epoch));
@@ -219,7 +224,9 @@ void commit_block(self_ptr self, consensus::deliver final_block, executed_block 
   commit->id_horizon = state.id_horizon;
   commit->is_checkpoint = std::ranges::any_of(outcome->changes, begins_checkpoint);
   add_erasure_records(*commit, batches, *state.rules);
-  // The overlay lacks a fetched block, but nothing is executed until that is stored.
+  // The id horizon moves only with a checkpoint (S42.1). If this block was fetched, the overlay
+  // lacks it, and we read the old horizon. `learn_stored` then reads it again before anything
+  // is executed.
   if (commit->is_checkpoint)
     read_horizon(state, ledger_tables(*state.context->ledger, ledger_failed));
   state.height = outcome->height;
@@ -347,8 +354,11 @@ bool execute_next(self_ptr self) {
     self->counts()->step();
     return true;
   }
+  // A fetched result is applied to the ledger alone, without the overlay. So all earlier blocks
+  // must be stored first; `learn_stored` then tries again.
   if (state.stored != state.height) return false;
   begin_fetch(self, state.height + 1);
+  // The result may have been fetched in advance.
   if (auto found = state.fetch->found()) take_over(self, std::move(*found));
   return false;
 }
@@ -399,10 +409,13 @@ void serve(self_ptr self) {
 
 void take_answer(self_ptr self, node_index sender, const fetched_execution& answer) {
   auto& state = self->state;
+  // Only voters count as witnesses, because any number of observers can be faulty. If there is
+  // a single witness, only that one counts.
   if (!state.epoch->newest.find(sender) || sender != state.only_witness.value_or(sender))
     return;
   const auto questions = state.fetch->take(sender, answer);
   ask(self, questions);
+  // The fetch that we wait for has sent a new request, so its timer starts again.
   if (!questions.empty() && answer.height == state.fetch->height()) {
     ++state.fetch_steps;
     ask_later(self);

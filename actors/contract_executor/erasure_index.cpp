@@ -48,6 +48,8 @@ public:
     for (const auto& operation : batch.operations) {
       const auto position = position_++;
       const auto& receipts = result_.receipts;
+      // Each operation has a position, but only those that have run in their place have a
+      // receipt with it. The receipts are in the order of their positions.
       const bool has_run = next_ < receipts.size() && receipts[next_].position == position;
       const auto* executed = has_run ? &receipts[next_] : nullptr;
       if (has_run) ++next_;

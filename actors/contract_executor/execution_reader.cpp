@@ -4,8 +4,9 @@ namespace tallymesh::contract_executor {
 
 result<fetched_execution> execution_reader::read(const storage::ledger& ledger,
                                                  const fetch_execution& request) {
-  // The first request of a peer is for the digest. More may have been erased since the last
-  // read.
+  // We keep the last result for the requests for its parts. But a request for the digest begins
+  // a new fetch, and more may have been erased since the last read, so it always reads the
+  // ledger.
   if (request.height != height_ || request.offset == digest_only) {
     *this = {};
     const auto found = ledger.blocks.execution_of(request.height);

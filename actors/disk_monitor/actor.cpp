@@ -48,6 +48,7 @@ disk_report measure(const node::context& context) {
   std::error_code failed;
   if (const auto space = fs::space(directory, failed); !failed) {
     out.free_bytes = space.available;
+    // Free blocks that only root may use count neither as free nor in the total.
     out.total_bytes = space.capacity - space.free + space.available;
   }
   out.ledger_bytes = bytes_in(directory / "ledger");

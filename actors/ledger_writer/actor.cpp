@@ -39,7 +39,7 @@ value_map describe(const actor_state& state) {
 using self_ptr = introspector::inspected_actor<actor_state>*;
 
 /// S24: the last block of an epoch is stored. Enters the next epoch, and tells the other
-/// actors.
+/// actors. The mempool learns it from consensus: see `node::epoch_atom`.
 void begin_epoch(self_ptr self) {
   auto& context = *self->state.context;
   if (const auto done = node::enter_epoch(context); !done)
@@ -57,7 +57,9 @@ void begin_epoch(self_ptr self) {
     self->send(each, node::epoch_atom::value);
 }
 
-/// The indexes of versions that are no longer or not going to be in force.
+/// The indexes that a contract's change has made useless. While the change is finishing, these
+/// are the ones that only the old version had. While it is being undone, they are the ones that
+/// only the new version would have had.
 std::vector<storage::index_name> dropped_indexes(const contracts::contract_set& rules) {
   using contracts::change_phase;
   std::vector<storage::index_name> dropped;
@@ -105,11 +107,14 @@ void flush(self_ptr self) {
   state.flush_due = false;
   const auto commits = std::exchange(state.waiting, {});
   if (commits.empty()) return;
+  // S29: a block that contradicts the file `epochs` or an accepted recovery plan is of another
+  // history. The node must stop before it stores such a block.
   const auto epoch = state.context->epoch();
   for (const auto& each : commits)
     if (const auto same = node::check_trusted(*state.context, *epoch, *each.block); !same)
       node::end_process(same.error(), "epoch");
   const auto rules_before = state.context->in_force.current();
+  // `has_added_run` is an error, or else says whether there is a new sorted run to merge.
   const auto has_added_run = state.context->ledger->append(
       commits, std::bind_front(is_searched, std::cref(*rules_before)),
       dropped_indexes(*rules_before));
@@ -136,6 +141,8 @@ void flush(self_ptr self) {
     const auto& commit = commits[i];
     const auto height = commit.result->height;
     state.context->registry.executed(height, commit.result->time_ms, commit.result->receipts);
+    // After the last block of an epoch, consensus builds a new machine from the ledger instead
+    // (`begin_epoch`).
     if (!commit.handover) {
       const auto root = node::value_or_end(state.context->ledger->log.root(height), "ledger");
       self->send(wired.core.consensus,
@@ -153,6 +160,8 @@ void flush(self_ptr self) {
   if (const auto& last = *commits.back().block; last.content.is_recovery())
     spdlog::warn("the recovery {} takes effect", last.id.fingerprint());
   if (commits.back().handover) begin_epoch(self);
+  // The contracts in force include the members with their keys and addresses, so the links may
+  // have to change.
   if (commits.back().handover || state.context->in_force.current() != rules_before)
     self->send(caf::actor_cast<caf::actor>(wired.supervisor), node::members_atom::value);
 }
@@ -163,6 +172,8 @@ void merge_runs(self_ptr self) {
   auto& context = *self->state.context;
   flush(self);
   self->state.is_merge_due = false;
+  // A block may have added a run since this turn was scheduled, and we then wait again.
+  // Otherwise we merge; the ledger's `merge_runs` returns false if it has no runs.
   if (self->clock().now() < self->state.drain_at
       || node::value_or_end(context.ledger->merge_runs(merge_turn_entries), "ledger"))
     merge_later(self);

@@ -97,9 +97,12 @@ void flush(self_ptr self) {
                     node::keep_evidence(context, found.proof);
                     self->send(state.wired->core.consensus, std::move(found));
                   },
+                  // All other effects are events of consensus (machines/events.hpp).
                   [&](auto& x) { self->send(state.wired->core.consensus, std::move(x)); },
               });
   auto current = state.machine->take_snapshot();
+  // Once the doubt has ended (S16.5), a restart of the actor within this process does not bring
+  // it back, because the disk is still the same.
   if (!current.own_lane_in_doubt) state.lasting->own_lane_in_doubt = false;
   context.registry.set(std::move(current));
 }
@@ -111,6 +114,7 @@ settings machine_settings(const node::context& context, const node::epoch_state&
   settings.nodes = epoch.nodes;
   settings.keys = epoch.keys;
   settings.retired = epoch.retired;
+  // A plan is found by the epoch that it ends.
   settings.follows_recovery = find_plan(context.genesis().recoveries, epoch.nodes.epoch - 1);
   settings.first_own_epoch = epoch.first_own_epoch;
   settings.sign_as_origin = [key = context.link_key](bytes_view message) {

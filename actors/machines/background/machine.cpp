@@ -70,6 +70,7 @@ void machine::on(const archive_changed& archive) {
 }
 
 void machine::on(const actors_restarted&) {
+  // A new archiver knows nothing of the update that we wait for, so we order it again.
   if (update_) out_.emplace_back(update_archive{update_->ticket});
   order_history();
 }
@@ -123,6 +124,7 @@ void machine::rewrite(const stores_read& stores) {
   if (pass_)
     std::erase_if(pass_->left, [&](store x) { return !stores.with_erased.contains(x); });
   if (pass_ && pass_->left.empty()) end_pass();
+  // If no file has erased data, no pass is needed.
   if (stores.with_erased.empty()) cleared_through_ = archived_through_;
   if (cleared_through_ != cleared_before) rounds_ = 0;
   // The archive comes first, because the ledger's file has the keys of replaced segments.
@@ -138,6 +140,8 @@ void machine::rewrite(const stores_read& stores) {
 
 bool machine::may_begin_pass(const stores_read& stores) {
   if (stores.with_erased.empty() || awaits_archive_ || is_erasing_) return false;
+  // More rounds are to come, and one pass should cover them all. But a round that waits for the
+  // archive may take very long, so it does not hold up the pass.
   if (stores.has_orders && !is_round_stuck_ && rounds_ < max_rounds_before_rewrite)
     return false;
   return is_due(stores.is_awaited ? awaited_pass_at_ms_ : idle_pass_at_ms_);
@@ -153,7 +157,9 @@ bool machine::may_begin_pass(const stores_read& stores) {
 /// pause also ends when their deadline still leaves time for two passes of this length.
 void machine::end_pass() {
   const auto began_ms = pass_->began_ms, took_ms = now_ms_ - began_ms;
+  // This uses the old `paid_at_ms_`, without the pause for this pass. That is the credit.
   awaited_pass_at_ms_ = std::min(paid_at_ms_, began_ms + deadline_ms_ - 2 * took_ms);
+  // The pause for this pass, plus what was left of earlier pauses when it began.
   paid_at_ms_ = now_ms_ + std::max(cheap_pass_ms, pause_factor * (took_ms - cheap_pass_ms))
                 + std::clamp<std::int64_t>(paid_at_ms_ - began_ms, 0, deadline_ms_);
   // Any writer can cause a pass by a refused operation (S33.8), so those get no credit.

@@ -111,12 +111,15 @@ void machine::measure_lead_time(view_number first) {
       views_.lower_bound(first), views_.lower_bound(frontier_), [&](const auto& each) {
         return each.second.nullification && settings_.nodes.leader(each.first) == self();
       });
+  // `available_ms` differs from `at_ms` if the proposal was early. `rest_ms` is then the part
+  // of the view after its batches became available, or 0 if they never did.
   if (ended && ended->available_ms != ended->at_ms) { // S6.6: the lane's owner may be to blame
     const auto rest_ms = now_.monotonic_ms - ended->available_ms.value_or(now_.monotonic_ms);
     if (has_failed || (is_slow(*duration_ms) && !is_slow(rest_ms)))
       return suspend_early_proposals();
   }
-  // A view that failed before our proposal (no duration) or soon after it must not look fast.
+  // A view that failed before our proposal, or soon after it, must not look fast. In the first
+  // case `duration_ms` is empty, and an empty optional is less than any number.
   if (has_failed && duration_ms < settings_.delta_ms) {
     // The others may have skipped the view before they learned that this node leads again.
     if (silent() || reported_declines_ || now_.monotonic_ms < skipped_until_ms_) return;

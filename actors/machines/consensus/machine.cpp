@@ -103,7 +103,9 @@ machine::machine(settings configuration, recovered from_storage)
       sealed_(from_storage.sealed), resume_after_ms_(from_storage.resume_after_ms),
       observe_only_(from_storage.observe_only || !settings_.nodes.votes(self())) {
   TALLYMESH_INVARIANT(executed_.block && executed_.full_cut.size() == settings_.nodes.lanes);
-  if (executed_.block->content.closes) executed_.finalization.reset(); // S24: of the old voters
+  // S24: if the block has closed the last epoch, the old voters have signed its finalization.
+  // Their signatures do not count in this epoch, so we must not pass it on.
+  if (executed_.block->content.closes) executed_.finalization.reset();
   if (from_storage.read_round) on(read_round_started{*from_storage.read_round});
   auto& tip = hold(executed_.block);
   tip.full_cut = executed_.full_cut;
@@ -125,7 +127,10 @@ machine::machine(settings configuration, recovered from_storage)
   while (advance_frontier()) {
   }
   follow_finalization();
-  out_.clear(); // effects begin with `started`
+  // The calls above have emitted effects, such as a `persist` for each certificate that has
+  // cleared a view. We drop them, because the effects of a machine begin with the event
+  // `started`.
+  out_.clear();
 }
 
 void machine::restore(const record& entry) {
@@ -149,7 +154,8 @@ void machine::restore(const record& entry) {
                       [&](const kept_block& kept) {
                         if (!keep(kept.block)) return;
                         auto& at = view_at(kept.block->content.view);
-                        // S7.2: the block that got the vote was the first proposal.
+                        // S7.2: if this node has voted to notarize the block, it was the first
+                        // proposal. The log returns the votes of a view before its blocks.
                         const auto own = at.notarize.find(self());
                         if (!at.proposal && own != at.notarize.end()
                             && own->second.subject == kept.block->id)
@@ -172,6 +178,8 @@ std::vector<effect> machine::handle(const event& happened) {
 
 // --- events
 
+/// No peer could be heard before the start. Each counts as heard now, so that it has 4Δ to send
+/// a message before it is taken for absent (S13).
 void machine::on(const started&) {
   for (auto& peer : peers_)
     peer.heard_ms = now_.monotonic_ms;
@@ -224,6 +232,8 @@ void machine::on(const received& event) {
   if (!is_about_history(event.message)) {
     if (settings_.recovery) return read_other_epoch(event);   // S30.5
     if (event.epoch != epoch) return read_other_epoch(event); // S26.1
+    // Apart from messages about history, a node without a vote can only report its status and
+    // ask for a linearizable read.
     if (!settings_.nodes.votes(event.sender) && !std::holds_alternative<status>(event.message)
         && !std::holds_alternative<read_request>(event.message))
       return;
@@ -296,6 +306,8 @@ void machine::on(const cut_built& event) {
     cut_asked_ = false; // there is a better parent now: ask again
     return;
   }
+  // If the next voter set was sealed while we waited, our block must close the epoch and add no
+  // batches (S22.1). `try_propose` makes that block.
   if (!event.cut.empty() && !sealed_) propose(parent, event.cut);
   // If the cut is empty, cut_asked_ stays set until the mempool reports new work.
 }
@@ -307,6 +319,7 @@ void machine::on(const batches_ready& event) {
 void machine::on(const batches_invalid& event) {
   auto* stored_block = find_block(event.block);
   if (!stored_block || stored_block->batches == batches_state::ready) return;
+  // A faulty leader can propose an impossible cut, but no honest node votes for it.
   if (stored_block->batches == batches_state::asked_certified) // S10.6
     return halt(
         "a certified block at height " + std::to_string(stored_block->block->content.height)
@@ -322,6 +335,8 @@ void machine::on(const evidence_found& event) {
 void machine::on(const executed& event) {
   TALLYMESH_INVARIANT(event.height > executed_.block->content.height);
   const auto before_ms = executed_.block->content.time_ms;
+  // The executor gets the blocks in the order of `final_chain_`, so those that it has executed
+  // are at the front.
   while (executed_.block->content.height < event.height) {
     TALLYMESH_INVARIANT(delivered_ > 0 && !final_chain_.empty());
     const auto* held = find_block(final_chain_.front());
@@ -345,6 +360,7 @@ void machine::on(const executed& event) {
   // views.
   const auto view = executed_.block->content.view;
   views_.erase(views_.begin(), views_.upper_bound(view));
+  // The executed block itself stays, because it is the parent of the next one.
   std::erase_if(blocks_, [&](const auto& each) {
     return each.second.block->content.view < view
            || (each.second.block->content.view == view && each.first != executed_.block->id);
@@ -381,8 +397,11 @@ void machine::read(node_index sender, const proposal& message) {
   const auto* before = find_view(view);
   if (before && before->offenders.contains(block.leader))
     return; // S18: contradicted itself in this view; ignore the rest
+  // A proposal that is repeated (S14.2) or relayed (S13.5) is not verified again.
   if (!before || !before->proposal || before->proposal->id != block.id)
     if (!note_signature(sender, settings_.keys.check(block.as_item()))) return; // S7.2
+  // The certificates are read even if the proposal is known or outside the window, because they
+  // are valid by themselves and can clear the views below it.
   for (const auto& each : message.justification) {
     if (each.view <= finalized_view_ || each.view >= view) continue;
     read(sender, each);
@@ -407,6 +426,7 @@ void machine::read(node_index sender, const vote& ballot) {
                           || ballot.kind == item_kind::nullify
                           || ballot.kind == item_kind::finalize;
   if (!known_kind || !settings_.nodes.votes(ballot.signer)) return; // S24.3
+  // A `nullify` vote names no block, and the other kinds must name one.
   if ((ballot.kind == item_kind::nullify) != ballot.subject.is_zero()) return;
   // S16.4: after a restore from an old copy, the lost votes of this node can be far above its
   // frontier. So it checks its own votes also beyond the window of S4.3.
@@ -419,6 +439,8 @@ void machine::read(node_index sender, const vote& ballot) {
   const auto first = votes_of(at, ballot.kind).find(ballot.signer);
   if (first != votes_of(at, ballot.kind).end() && first->second.subject == ballot.subject)
     return; // S4.1
+  // A second, different vote is useful only as evidence, and one item of evidence for each
+  // signer and view is enough (S18.3).
   if (first != votes_of(at, ballot.kind).end() && at.offenders.contains(ballot.signer)) return;
   // S4.4: a vote for a block that is notarized already matters only as evidence, so it is kept
   // without the cost of verifying it. It must come from its signer. Otherwise a faulty peer
@@ -460,13 +482,18 @@ void machine::read(node_index sender, const status& theirs) {
   set_subscription(sender, theirs.source == self());
   if (subscription_) check_source();
   push_to(sender, theirs);
-  if (!own_attestation_) return attest_again(); // it may not have been allowed to sign before
+  // At its start, this node could not attest its last block if it was still listening (S16.3).
+  // This status may have ended that state, so we try again.
+  if (!own_attestation_) return attest_again();
   const auto attested = own_attestation_->position;
+  // The peer has executed the height of our attestation, but has no head for it. So the
+  // attestation may have been lost, and we repeat it.
   if (theirs.head_height < attested && attested <= theirs.finalized_height
       && !silent()) // S37.5
     emit(send{sender, attestation{*own_attestation_}});
 }
 
+/// The genesis block, at height 0, is never sent: it has no signature, and every node has it.
 void machine::read(node_index sender, const fetch_block& request) {
   if (const auto* held = find_block(request.block); held && held->block->content.height > 0)
     emit(send{sender, fetched_block{held->block}});
@@ -521,6 +548,8 @@ void machine::read(node_index sender, const fetched_range& message) {
     if (each->content.height > final_height()) hold(each);
   note_passed(last.content.height);
   add_certificate(message.finalization);
+  // `advance` follows only the highest finalization, which can be far above this range and
+  // still lack its ancestors. So the blocks of the range are appended here.
   extend_final_chain(last.id);
   if (leaves_gap) return; // such a range is no answer to our request
   peers_[sender].range_free_ms = now_.monotonic_ms + range_asking_ms;
@@ -670,7 +699,8 @@ void machine::settle_evidence(const block& final_block) {
 
 /// Whether this node could still find this offence by itself. Only then must
 /// `evidence_on_chain_` remember that the chain has it already. This bounds
-/// `evidence_on_chain_`, whatever evidence faulty leaders put into their blocks.
+/// `evidence_on_chain_`, whatever evidence faulty leaders put into their blocks. The limit for
+/// views is twice the window in which votes are accepted (S4.3).
 bool machine::may_be_observed(const offence& key) const {
   if (!settings_.nodes.votes(key.signer)) return false;
   if (!key.of_lane)
@@ -718,7 +748,9 @@ void machine::add_certificate(const certificate& certificate) {
     note_vote(at, each);
   }
   check_consistent(certificate.view, at);
-  // S15: store the certificate that clears a view before signing anything in a later view.
+  // S15: the certificate that clears a view is stored before this node signs anything in a
+  // later view. That is the first notarization or nullification of the view, or a finalization
+  // of a view that the frontier has not passed yet.
   const bool clears =
       certificate.kind == item_kind::finalize ? certificate.view >= frontier_ : !was_cleared;
   if (clears) emit(persist{{certificate}});
@@ -728,7 +760,8 @@ void machine::add_certificate(const certificate& certificate) {
     last_finalization_ = certificate;
     slow_views_ = 0; // S12.2
     // Single votes below the finalized view are useless, and would fill the memory during a
-    // long catch-up.
+    // long catch-up. The loop cannot reach the end of `views_`, which has the certificate's
+    // view.
     for (auto each = views_.lower_bound(earlier); each->first < certificate.view; ++each)
       for (auto* votes : {&each->second.notarize, &each->second.nullify, &each->second.finalize,
                           &each->second.late})
@@ -894,6 +927,9 @@ bool machine::try_propose() {
   return false;
 }
 
+/// Makes, stores and sends the block for the current view. It repeats the checks of
+/// `try_propose`, because other events can come between the request for a cut and the mempool's
+/// answer.
 void machine::propose(const parent_choice& choice, std::vector<lane_tip> cut) {
   const auto view = frontier_;
   const auto* parent = find_block(choice.block);
@@ -912,6 +948,7 @@ void machine::propose(const parent_choice& choice, std::vector<lane_tip> cut) {
                 {},
                 closing_after(*parent->block),
                 block_salt(settings_.keys, view)};
+  // Flush blocks are never executed (S23.2), so evidence in them would not reach the chain.
   if (!content.is_flush()) content.contradictions = evidence_for_block(*parent);
   const auto block = seal(settings_.keys, std::move(content));
   auto& held = hold(block);
@@ -984,6 +1021,7 @@ machine::validity machine::judge(const sealed_block& block, const held_block& pa
     if (!settings_.nodes.votes(tip.lane) || tip.seq <= parent.full_cut[tip.lane].seq)
       return validity::never;
     const auto added = tip.seq - parent.full_cut[tip.lane].seq;
+    // Each lane is checked by itself as well, because huge numbers could make the sum overflow.
     if (added > limits::max_block_batches) return validity::never;
     batches += added;
   }
@@ -1056,6 +1094,8 @@ bool machine::try_nullify() {
   const auto* at = find_view(view);
   if (voted(item_kind::nullify, view)) { // S14.3
     if (work_since_ms_ && now_.monotonic_ms >= nullify_repeat_ms_) {
+      // `nullify_repeat_ms_` is 0 until the first call after our vote, which only starts the
+      // timer.
       if (nullify_repeat_ms_ != 0) emit(broadcast{at->nullify.at(self())});
       nullify_repeat_ms_ = now_.monotonic_ms + 2 * settings_.delta_ms;
     }
@@ -1092,6 +1132,7 @@ bool machine::try_finalize() {
       continue;
     auto* block = find_block(notarization.block);
     if (!block) {
+      // An honest signer has stored the block before it voted (S15), so we ask a signer first.
       want_block(notarization.block, notarization.votes.front().first);
       continue;
     }
@@ -1108,6 +1149,7 @@ bool machine::try_finalize() {
 /// stored.
 bool machine::try_deliver() {
   bool moved = false;
+  // The batches of several blocks are requested at once, so that their fetches overlap.
   for (auto i = delivered_; i < final_chain_.size() && i < delivered_ + required_ahead; ++i) {
     auto* held = find_block(final_chain_[i]);
     if (resolve_cut(*held)) require(*held, /*certified=*/true);
@@ -1121,6 +1163,8 @@ bool machine::try_deliver() {
     deliver next{block->block, block->full_cut,
                  has_finalization ? at->finalization : std::nullopt};
     if (block->block->content.closes) { // S23.3
+      // The proof must begin with the closing block. `closed_` has only the block that got the
+      // finalization, and that can be a flush block.
       auto& blocks = next.proof.emplace(*closed_).blocks;
       if (blocks.front()->id != block->block->id) blocks.insert(blocks.begin(), block->block);
     }
@@ -1185,6 +1229,8 @@ void machine::extend_final_chain(const digest& final_block) {
       return halt("the final block at height " + std::to_string(below)
                   + " conflicts with one that was final before; more than f nodes are faulty");
     }
+    // A closing block can only be the newest block of the path, and `last_to_deliver` has then
+    // kept its proof. Below another block, it has an ordinary descendant, which S23.1 forbids.
     if (block->block->content.closes && (!closed_ || !path.empty()))
       return halt("a final block follows the end of its epoch; more than f nodes are faulty");
     path.push_back(id);
@@ -1262,6 +1308,8 @@ void machine::require(held_block& block, bool certified) {
                       block.block->leader});
 }
 
+/// Requests a missing block from `first_peer`, unless a request is open already.
+/// `retry_wanted_blocks` goes on with the other peers in turn, one in each Δ.
 void machine::want_block(const digest& id, node_index first_peer) {
   if (wanted_.size() >= 4u * settings_.nodes.size)
     return; // it is requested again later if needed
@@ -1422,6 +1470,8 @@ void machine::schedule() {
   }
   for (const auto& [id, want] : wanted_)
     consider(want.asked_ms + settings_.delta_ms);
+  // These three are the reasons for which `catch_up` waits: for an answer, for a peer's pause,
+  // and for Δ before the first request. With a full `final_chain_`, it waits for the executor.
   if (range_asked_ms_)
     consider(*range_asked_ms_ + 4 * settings_.delta_ms);
   else if (range_due_ms_)
@@ -1507,6 +1557,8 @@ void machine::push_to(node_index index, const status& theirs) {
         emit(send{index, with_justification(at->second.proposal)});
     }
   }
+  // The pause begins only if something was sent. The time is at least 1, because 0 means
+  // "never".
   if (out_.size() != before) peer.pushed_ms = std::max<std::int64_t>(now_.monotonic_ms, 1);
 }
 
@@ -1519,6 +1571,7 @@ proposal machine::with_justification(const block_ptr& block) const {
     justified.justification.push_back(*parent->notarization);
   else if (last_finalization_ && last_finalization_->view == content.parent_view)
     justified.justification.push_back(*last_finalization_);
+  // The `<=` below leaves one more place, for the parent's certificate.
   for (auto at = views_.upper_bound(content.parent_view);
        at != views_.end() && at->first < content.view; ++at)
     if (at->second.nullification && justified.justification.size() <= max_inline_nullifications)
@@ -1604,6 +1657,7 @@ void machine::catch_up() {
     target = std::max(target, peers_[i].last.finalized_height);
     epoch_ended |= peers_[i].epoch > settings_.nodes.epoch;
   }
+  // After a closing block, all further blocks belong to the machine of the next epoch.
   if (target <= final_height() || ends_epoch(find_block(final_tip())->block->content)) {
     behind_since_ms_.reset();
     range_asked_ms_.reset();

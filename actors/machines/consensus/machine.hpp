@@ -246,17 +246,17 @@ private:
     bool is_observer = false;
     std::uint32_t epoch = 0; ///< of its last message; 0: none yet
     bool greeted = false;    ///< S16.3: it has sent this node's votes back, and then its status
-    std::int64_t heard_ms = 0;
-    std::int64_t pushed_ms = 0;
-    std::int64_t range_served_ms = 0;
+    std::int64_t heard_ms = 0;        ///< see `heard_lately`
+    std::int64_t pushed_ms = 0;       ///< when `push_to` last sent it something; 0: never
+    std::int64_t range_served_ms = 0; ///< when it was last served a range; 0: never
     status last;
     std::optional<block_height> reported_height; ///< of `last`, but never forgotten (S17.4)
     /// Its attestations of heights that are not executed here; bounded.
     std::map<block_height, signed_item> early;
     std::map<block_height, signature> agreeing; ///< S37.4: attestations above the head; bounded
-    std::int64_t range_failed_ms = 0;
-    std::int64_t range_free_ms = 0;   ///< no range request before that
-    std::uint64_t bad_signatures = 0; ///< on the current link (S3.2)
+    std::int64_t range_failed_ms = 0;           ///< when a range request timed out; 0: never
+    std::int64_t range_free_ms = 0;             ///< no range request before that
+    std::uint64_t bad_signatures = 0;           ///< on the current link (S3.2)
     block_height attested = 0; ///< the highest height attested with this node's own digest
     std::optional<std::pair<block_height, digest>>
         differing;                    ///< attested, but not with this node's digest

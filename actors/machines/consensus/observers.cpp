@@ -65,6 +65,9 @@ std::optional<node_index> machine::source() const {
   return subscription_ ? std::optional(subscription_->source) : std::nullopt;
 }
 
+/// Keeps a head of the source for `compare_passed_head`. Its signers must be in strictly
+/// ascending order, so that the source cannot repeat one and make us verify more signatures
+/// than there are voters.
 void machine::read(node_index sender, const head_message& message) {
   const auto is_not_ascending = [](const auto& a, const auto& b) { return a.first >= b.first; };
   const auto& signatures = message.head.signatures;
@@ -146,6 +149,7 @@ block_height machine::reported_by_voters(block_height status::*height) const {
 /// Blocks that other voters have supplied (S17) do not count, because they would hide a source
 /// that passes on nothing.
 void machine::check_source() {
+  // Up to the height `complete`, this node has both the blocks and their batches.
   const auto executed = executed_.block->content.height, complete = executed + delivered_;
   voters_height_ = reported_by_voters(&status::finalized_height);
   subscription::deadline next{.height = voters_height_,
@@ -157,10 +161,14 @@ void machine::check_source() {
     const bool has_batches = complete >= due->height,
                has_head = head_height() >= due->head_height;
     if (!(has_blocks && has_batches && has_head) && now_.monotonic_ms < due->at_ms) return;
-    // The source is not to blame for what this node has missed before, or for its slow
-    // executor.
+    // Missing batches are not the source's fault while this node is catching up, so that its
+    // lag shrinks. Nor are they while half of the executor's queue is in use.
     const bool is_excused =
         next.lag < due->lag || 2 * delivered_ >= settings_.undelivered_blocks;
+    // A head is verified only after its height is executed here. So a missing head is not the
+    // source's fault if we have not executed that far, or if it has sent one that still waits.
+    // That one can be a little higher than the reported one, because a busy mesh attests only
+    // every 16th height.
     const auto& heads = subscription_->heads;
     const bool awaits_execution =
         executed < due->head_height
@@ -188,6 +196,7 @@ void machine::follow_source() {
   else
     subscription_.reset();
   emit(subscriptions_changed{best, {}});
+  // Our status names the source, and that is how we subscribe. So it is sent at once.
   next_status_ms_ = now_.monotonic_ms;
 }
 

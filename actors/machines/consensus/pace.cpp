@@ -30,6 +30,8 @@ void load_meter::advance(std::int64_t now_ms, bool was_busy) {
   constexpr std::int64_t max_step_ms = 1'000'000;
   const auto step_ms = std::clamp<std::int64_t>(now_ms - at_ms_, 0, max_step_ms);
   at_ms_ = now_ms;
+  // Moves an average towards `value`. The longer the step is compared with `load_memory_ms`,
+  // the more of the old average is forgotten.
   const auto approach = [&](std::int64_t& average, std::int64_t value) {
     average += (value - average) * step_ms / (step_ms + load_memory_ms);
   };
@@ -39,10 +41,14 @@ void load_meter::advance(std::int64_t now_ms, bool was_busy) {
 
 void load_meter::add_operations(std::size_t count) {
   constexpr std::size_t max_count = 1000; // so that one large block is soon forgotten
+  // The operations count as if they were spread over `load_memory_ms`. 1000 seconds have
+  // 1,000,000 ms.
   operations_per_ks_ += std::min(count, max_count) * 1'000'000 / load_memory_ms;
 }
 
-/// The executor does only about a quarter of the work for a block, so its limits are low.
+/// The lower of the two measures counts. Each rises evenly from its `idle` to its `busy` value.
+/// Those for the share of time are only 8 % and 24 %, because the executor does only about a
+/// quarter of the work for a block.
 std::uint32_t load_meter::percent() const {
   const auto tenths = [](std::int64_t value, std::int64_t idle, std::int64_t busy) {
     return std::clamp<std::int64_t>(10 * (value - idle) / (busy - idle), 0, 10);

@@ -87,6 +87,7 @@ std::vector<question> execution_fetch::retry() {
 }
 
 std::vector<question> execution_fetch::take(node_index sender, const fetched_execution& reply) {
+  // A length of 0 means that the peer does not have this result.
   if (reply.height != height_ || found_ || reply.total_bytes == 0) return {};
   claims_[sender] = {reply.execution, reply.erased};
   if (!agreed_ && claimants_of(reply.execution) >= witnesses_) agreed_ = reply.execution;
@@ -105,6 +106,8 @@ std::vector<question> execution_fetch::take(node_index sender, const fetched_exe
   unanswered_requests_ = 0;
   parts_.insert(parts_.end(), reply.part.begin(), reply.part.end());
   if (parts_.size() < total_bytes_) return next_part();
+  // The source was chosen by how much it claimed to have erased, so it must not have erased
+  // more.
   auto whole = decode<execution>(parts_);
   if (!whole || whole->height != height_ || execution_digest(*whole) != reply.execution
       || erased_parts(*whole) > source_erased_)

@@ -20,6 +20,8 @@ std::vector<question> fetch_window::begin(block_height height, block_height last
     std::ranges::copy(last_fetch_.begin(next), std::back_inserter(questions));
     fetches_.emplace(next, open_fetch{last_fetch_});
   }
+  // `take` has dropped the offers of a large result while this height was not needed. We ask
+  // these peers to repeat them.
   for (const auto peer : std::exchange(fetches_.at(height).postponed, {}))
     questions.push_back({peer, {height, digest_only}});
   return questions;
@@ -28,6 +30,7 @@ std::vector<question> fetch_window::begin(block_height height, block_height last
 std::vector<question> fetch_window::retry() {
   std::vector<question> questions;
   for (auto& [height, open] : fetches_)
+    // A result that is known to be large waits until `begin` is called for its height.
     if (open.postponed.empty())
       std::ranges::copy(open.fetch.retry(), std::back_inserter(questions));
   return questions;

@@ -78,6 +78,8 @@ public:
       } else if (in_force_->mesh().find_account(answer.author.home, operation.author)
                  == nullptr) {
         perform(operation, answer);
+        // An unknown account is refused before anything runs. It has no quota, so the lane pays
+        // for the receipt.
         unpaid += quotas::receipt_bytes;
       } else {
         const quotas::ordered_operation ordered{sealed, i, origin_key};
@@ -87,6 +89,8 @@ public:
       }
       add_receipt(std::move(answer));
     }
+    // If the batch has only answers, those who asked for them have prepaid its overhead
+    // (S34.5).
     if (tables_.scheduler != nullptr && unpaid > 0)
       tables_.scheduler->charge_bytes({{}, lane}, unpaid,
                                       std::ranges::all_of(operations, quotas::is_answer));
@@ -123,6 +127,7 @@ public:
                    .author = {std::string(contracts::node_account), source},
                    .request = block.id,
                    .detail = "recovery"};
+    // No client has chosen an id for this operation, so it is taken from the block's digest.
     std::copy_n(block.id.raw.begin(), answer.id.raw.size(), answer.id.raw.begin());
     const auto& node = in_force_->mesh().parties.at(source);
     answer.author_party = node.name;
@@ -250,6 +255,8 @@ private:
     const auto unwritten_rows = more_rows - std::min<std::uint64_t>(more_rows, answer.changes);
     const auto total_gas = answer.gas + unwritten_rows * contracts::prices.operation
                            + quotas::storing_gas(written(), size_bytes, granted.rows);
+    // An operation of `mesh` can activate a contract, whose migration may use more gas than an
+    // operation normally has. The node's credit is charged at most the normal limit.
     const auto paced_gas =
         std::min(total_gas,
                  operation.contract == "mesh" ? contracts::default_operation_gas : UINT64_MAX);
@@ -287,6 +294,8 @@ private:
       answer.result = why.why;
       answer.detail = why.detail;
       answer.step = why.step;
+      // A refused operation has no events. Marking them as erased tells all nodes to erase its
+      // arguments, also those that only fetch this result (`is_erased_refusal`).
       if (!answer.ok() && concerns_erased_row(operation, tx)) // S33.8
         answer.events_erased = events_digest({});
     };
@@ -382,6 +391,7 @@ private:
     if (set->is_independent) answer.detail = independent_rows;
     const auto refused = refused_rows(returned);
     if (refused.empty()) return {};
+    // `refused` is ascending, and numbers the rows from 1, as `row.step` does.
     answer.step = static_cast<std::uint16_t>(refused.front());
     for (const auto& row : rows_named_by(operation, *in_force_))
       if (std::ranges::binary_search(refused, row.step) && is_erased(row))
@@ -477,6 +487,10 @@ private:
 
   /// S33.6: checks a deferred operation again before it runs. A thief of a node's keys could
   /// otherwise leave operations behind that run after the keys are replaced.
+  ///
+  /// For a carried operation, `is_authentic` compares the link key. Any other one depends on
+  /// the vote key that has signed its batch, so the batch must be of an epoch after the node
+  /// was last rekeyed.
   bool is_still_authentic(const operation& operation,
                           const quotas::deferred_operation& deferred) const {
     const auto lane = deferred.batch.lane;

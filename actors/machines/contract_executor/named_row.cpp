@@ -66,6 +66,8 @@ static std::vector<named_row> rows_named_by(const row_set& set, const std::strin
   std::vector<contracts::given_field> fields;
   for (std::size_t i = 0; i < set.rows.size(); ++i) {
     if (!holds<value_list>(set.rows[i])) continue;
+    // A set without fields deletes, and its rows are keys. Like a single delete, such a row
+    // carries values only if it has a condition.
     if (set.fields.empty()) {
       if (!set.condition_of(i).empty())
         rows.push_back({name, key_in(*table, set.rows[i]), i + 1});

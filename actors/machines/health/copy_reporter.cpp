@@ -54,6 +54,7 @@ difference compare(const std::optional<report>& stored, const report& expected) 
 
 /// Whether the budget forbids to replace the stored report by a true one.
 bool must_flap(const report& stored, const report& expected, std::int64_t budget_left) {
+  // A report without tables says that the copy is gone, and is always allowed.
   if (expected.tables.empty() || compare(stored, expected) != difference::causes) return false;
   return budget_left < (has_cause(stored, cause::flapping) ? reserve : 0);
 }
@@ -137,6 +138,7 @@ std::optional<report> copy_reporter::expected_report(const copy_facts& copy,
 bool copy_reporter::advance(const copy_facts& copy, tracked_copy& tracked, instant now) {
   const auto& stored = copy.stored;
   auto expected = expected_report(copy, tracked, now);
+  // While we do not know the true state, we cannot vouch for a report on the chain.
   if (!expected) return !stored;
   auto& budget_left = budget_of(copy.id, now.monotonic_ms).left;
   if (stored && must_flap(*stored, *expected, budget_left)) {
@@ -170,6 +172,8 @@ bool copy_reporter::advance(const copy_facts& copy, tracked_copy& tracked, insta
                          std::move(purpose)};
     tracked.submitted_ms = now.monotonic_ms;
   }
+  // We vouch for a wrong report for up to `max_wrong_ms`, which gives the new one time to reach
+  // the chain. But we never do for one from before the node's start that was not found true.
   return (tracked.is_confirmed || !stored) && differs_ms <= max_wrong_ms;
 }
 

@@ -93,6 +93,8 @@ private:
     for (const auto& each : nodes_)
       for (const auto& twin : each.links.twins) {
         const auto &name = twin.node, &witness = twin.witness;
+        // A node can report what it has seen itself, or what it was told about itself. Anything
+        // else is hearsay about a third node.
         if (witness != each.name && name != each.name) continue;
         witnesses[name].insert(witness);
         if (witness == each.name) seen_directly.insert(name);
@@ -304,6 +306,8 @@ private:
     const auto seen = asked == 0 ? std::string()
                                  : "; " + std::to_string(lost) + " of " + std::to_string(asked)
                                        + " nodes have no link to it";
+    // A missing link alone does not show which end has failed. So the node counts as lost only
+    // if at least half of the nodes that list it have no link to it.
     const bool is_lost = asked > 0 && lost * 2 >= asked;
     if (is_lost)
       lost_.push_back({facts.name, "cannot be reached"});
@@ -348,7 +352,7 @@ private:
         add(severity, facts.name, "actor_down", {{"actor", name}, {"reason", actor.last_exit}});
       else if (actor.paused)
         add(severity, facts.name, "actor_paused", mailbox);
-      else if (actor.long_jobs)
+      else if (actor.long_jobs) // the two delays below are normal for it
         continue;
       else if (busy > stuck_us)
         add(severity, facts.name, "actor_stuck",
@@ -456,6 +460,7 @@ private:
           {{"operations", used.deferred}, {"account", busiest->account}});
     for (const auto& each : used.accounts) {
       const auto gas = each.gas_per_second, bytes = each.bytes_per_second;
+      // A million gas take about a millisecond.
       if (gas >= heavy_gas_per_second || bytes >= heavy_bytes_per_second)
         add(weight::note, node, "heavy_use",
             {{"account", each.account},
@@ -588,7 +593,8 @@ private:
     const bool is_recovering =
         std::ranges::count(out_.findings, "awaits_recovery", &finding::code) > 0;
     // If too many voters have lost their keys, the others are no quorum even if all of them
-    // run. Nodes that are only gone can come back, so they cause only a note.
+    // run. Nodes that are only gone can come back, so they cause only a note. There is no note
+    // if all voters are gone, as in a mesh that is merely switched off.
     if (!is_recovering && quorum + voters("observing") > n)
       add(weight::stops, "", "quorum_lost");
     else if (!is_recovering && quorum + voters("observing") + gone > n && gone < n && !moved_)

@@ -103,6 +103,7 @@ void download::take(node_index sender, fetched_history answer, std::int64_t now_
     return;
   auto& current = at->second;
   if (current.source != sender || !current.asked_ms) return;
+  // A length of 0 means that the peer cannot send the item.
   if (at->first == next_.number && answer.total_bytes > 0) unable_.erase(sender);
   if (at->first == next_.number && answer.total_bytes == 0) {
     unable_.insert(sender);
@@ -115,7 +116,9 @@ void download::take(node_index sender, fetched_history answer, std::int64_t now_
   if (answer.total_bytes == 0) return avoid(sender, unable_pause_ms, now_ms);
   if (answer.offset != current.content.size()) return;
   if (current.content.empty()) current.total_bytes = answer.total_bytes;
-  // The peer may have erased something between two parts.
+  // The length can change because an honest peer has erased something between two parts. So its
+  // pause is short, and it is not reported as faulty. `has_failed` keeps `may_ask` from asking
+  // it again during this pause.
   if (answer.total_bytes != current.total_bytes) {
     avoid(sender, unable_pause_ms, now_ms);
     peers_[sender].has_failed = true;
@@ -134,6 +137,7 @@ void download::take(node_index sender, fetched_history answer, std::int64_t now_
   const std::int64_t min_ms = next_.type == history_item::kind::chunk ? 1 : 500;
   const auto taken_ms = std::max(now_ms - *current.asked_ms, min_ms);
   current.asked_ms.reset();
+  // `choose` has charged `last_ms` in advance, but only for the first part of an item.
   peer.busy_ms += taken_ms - (current.content.empty() ? peer.last_ms : 0);
   peer.last_ms = taken_ms;
   current.content.insert(current.content.end(), answer.part.begin(), answer.part.end());

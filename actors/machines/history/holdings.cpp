@@ -15,6 +15,8 @@ std::vector<holdings::run> holdings::runs(const std::set<node_index>& voters,
           boundaries[height].push_back(node);
   std::vector<run> found;
   std::set<node_index> lacking;
+  // Each range has two boundaries: at the first, its voter enters `lacking`, and at the second,
+  // it leaves. So the set is empty at the last boundary, and `std::next` is safe.
   for (auto at = boundaries.begin(); at != boundaries.end(); ++at) {
     for (const auto node : at->second)
       if (lacking.erase(node) == 0) lacking.insert(node);
@@ -27,6 +29,7 @@ block_copies holdings::scarcest(const std::set<node_index>& voters,
                                 block_height given_up) const {
   block_copies fewest{{}, voters.size()};
   for (const auto& [heights, lacking] : runs(voters, given_up))
+    // The runs are ascending, so with `<=` the newest of equally scarce ones wins.
     if (const auto copies = voters.size() - lacking.size(); copies <= fewest.copies)
       fewest = {heights, copies};
   return fewest;
@@ -46,6 +49,8 @@ std::map<node_index, height_range> holdings::last_copies(const std::set<node_ind
         unknown.push_back(voter);
     }
     if (holders.size() > 1) continue;
+    // If no voter is known to hold these blocks, any of those that have not reported may have
+    // the last copy.
     for (const auto voter : holders.empty() ? unknown : holders)
       found[voter] = heights;
   }

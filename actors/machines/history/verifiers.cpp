@@ -137,6 +137,7 @@ bool block_verifier::read_results(proven_blocks& copy, std::vector<verified_bloc
     auto result = decode<execution>(std::exchange(copy.blocks[i].execution, {}));
     if (!result) return false;
     const auto& block = copy.blocks[i].block;
+    // This block has the height `item_.number + i`. Heights begin at 1, and leaves at 0.
     const proofs::known_leaf leaf{item_.number + i - 1, execution_digest(*result)};
     const bool is_proven =
         i + 1 < out.size()
@@ -145,6 +146,8 @@ bool block_verifier::read_results(proven_blocks& copy, std::vector<verified_bloc
     if (!is_proven) return false;
     if (result->block != block->id || !keys_.has_signed(*block)) return false;
     out[i] = {.block = block, .result = std::move(*result), .result_digest = leaf.hash};
+    // An answer has at most one finalization. It proves nothing new, but we keep it to serve
+    // these blocks later (S17.2), so it must be genuine.
     if (!copy.finalization || copy.finalization->block != block->id) continue;
     if (!keys_.is_final(*block, *copy.finalization)) return false;
     out[i].finalization = copy.finalization;
@@ -184,6 +187,7 @@ void block_verifier::merge(std::vector<verified_block> other) {
     gathered_ = std::move(other);
     return;
   }
+  // Peers choose how many blocks they send. From here on, `other` is the shorter copy.
   if (gathered_.size() < other.size()) std::swap(gathered_, other);
   for (std::size_t i = 0; i < other.size(); ++i) {
     auto& block = gathered_[i];
@@ -227,6 +231,8 @@ copy_state block_verifier::verify(bytes_view encoded) {
 std::vector<digest> left_subtrees(const history_item& item, std::span<const digest> path) {
   std::vector<digest> roots;
   const proofs::known_leaf leaf{item.number - 1};
+  // We let the prover's function walk the tree, only to learn which leaves each digest of the
+  // path covers. Those that end before our leaf form the edge.
   auto sibling = path.begin(); // from the leaf upwards
   proofs::inclusion_path({&leaf, 1}, item.height, [&](std::uint64_t, std::uint64_t end) {
     if (end <= leaf.index) roots.insert(roots.begin(), *sibling);
@@ -244,6 +250,7 @@ copy_state start_verifier::verify(bytes_view encoded) {
       std::ranges::adjacent_find(cut, std::greater_equal(), &lane_tip::lane) == cut.end();
   const auto is_impossible = [&](const auto& tip) { return tip.lane >= lanes || tip.seq == 0; };
   if (!is_ascending || std::ranges::any_of(cut, is_impossible)) return copy_state::invalid;
+  // The path is verified, so all valid copies give the same edge.
   log_edge_ = left_subtrees(item_, copy.log_path);
   const auto equal_copies = ++cuts_[cut];
   return equal_copies < witnesses_ ? copy_state::lacks_content : copy_state::complete;

@@ -40,6 +40,8 @@ std::optional<operation_id> machine::next_id(const pending_operation& pending,
     if (at != under_way_.end() && at->second > now_ms) return std::nullopt;
     if (refused_for_good_.contains(id)) return std::nullopt;
     const auto stored_receipt = find_receipt(id);
+    // The first attempt needs no pause. A later one has had its pause if it is in `under_way_`,
+    // because we have returned above if its time there is not over.
     if (!stored_receipt && (attempt == 0 || at != under_way_.end())) return id;
     if (!stored_receipt) { // the previous attempt was refused: pause before this one
       if (under_way_.size() < settings_.at_once)
@@ -60,6 +62,8 @@ std::vector<operation> machine::take(const std::vector<pending_operation>& all,
   std::vector<operation> out;
   for (const auto& pending : all) {
     if (pending.not_before_ms > now_ms) {
+      // We keep the earliest time that is still ahead. An empty `postponed_ms_` compares as
+      // less than `now_ms`, so it is replaced like one that has passed.
       postponed_ms_ =
           std::min(postponed_ms_ > now_ms ? *postponed_ms_ : INT64_MAX, pending.not_before_ms);
       continue;
@@ -78,6 +82,8 @@ std::vector<operation> machine::take(const std::vector<pending_operation>& all,
   return out;
 }
 
+/// An operation that the mempool has refused is submitted again after `retry_ms` instead of
+/// `patience_ms`. It keeps its id, because only a receipt uses up an id.
 void machine::answered(const std::vector<operation_id>& ids,
                        const std::vector<mempool::admission>& verdicts, std::int64_t now_ms) {
   const auto waits = [](mempool::admission x) {

@@ -25,6 +25,8 @@ void courier::stored(const sealed_batch& batch, const digest& chain) {
 
 void courier::finalized(const lane& lane, const lane_tip& to) {
   const auto at = found_in_.find(to.lane);
+  // Comparing the numbers is not enough, because the voter may have forked its lane. If both
+  // batches are in our chain, the noted one is `to` or an ancestor of it.
   if (at != found_in_.end() && at->second.seq <= to.seq && lane.links(to)
       && lane.links(at->second))
     forwarded_.clear();
@@ -38,6 +40,8 @@ void courier::epoch_began() {
 std::optional<std::pair<node_index, carry_request>>
 courier::run(std::int64_t now_ms, const validator_set& nodes, const std::vector<bool>& up) {
   if (!is_busy() || now_ms < due_ms_) return std::nullopt;
+  // The first attempt goes to the voter that was asked last, and each further one to the next
+  // voter. The waits are 1, 1.5, 2, ... times `first_retry_ms`.
   if (attempts_++ > 0) ++turn_;
   due_ms_ = now_ms + first_retry_ms * (attempts_ + 1) / 2;
   for (std::size_t tried = 0; tried < nodes.size; ++tried, ++turn_) {

@@ -193,6 +193,8 @@ void fetcher::choose_announced(const view& now, node_index index, needs& out) {
       open && open->unanswered(now.now_ms))
     return choose(*requested, *open->to);
   if (offers.empty()) return;
+  // The peers take turns. `offers` is in the order of their numbers, so we take the first one
+  // after the peer that has failed last, or the very first if there is none after it.
   const auto next = std::find_if(offers.begin(), offers.end(),
                                  [&](const auto& x) { return x.first > lane_state.last_peer; });
   const auto& [peer, offered] = next == offers.end() ? offers.front() : *next;
@@ -226,6 +228,8 @@ std::optional<node_index> fetcher::choose_peer(const view& now, const lane_tip& 
               && std::max(lane.peers[i].supports, lane.peers[i].latest.seq) >= newest.seq);
       if (has == must_have) order.push_back(i);
     }
+  // Each attempt begins one place further in this order, so that all peers are asked in the
+  // end.
   for (std::size_t k = 0; k < order.size(); ++k)
     if (const auto i = order[(pending.attempts + k) % order.size()]; free(i)) return i;
   return std::nullopt;
@@ -288,6 +292,8 @@ fetcher::result fetcher::run(const view& now) {
       tracked.due_ms = std::min(tracked.due_ms, first_due(now, newest, why));
     tracked.after_seq = why.after_seq;
     tracked.certified = why.certified;
+    // A request for a certified block must never rest. So this revives one that was given up
+    // (`due_ms` is `never`) before its block was certified.
     if (why.certified)
       tracked.due_ms = std::min(tracked.due_ms, now.now_ms + options_.retry_ms);
     if (tracked.due_ms <= now.now_ms) send(now, newest, tracked, why, out);
@@ -305,6 +311,8 @@ void fetcher::send(const view& now, const lane_tip& newest, request& pending, co
   }
   const auto to = choose_peer(now, newest, pending, why);
   if (!to) {
+    // The request stays due. If peers are connected, `next_ms` makes us try again after one
+    // rate window. Otherwise we try again when a peer comes up.
     peers_busy_ = peers_busy_ || std::find(now.up.begin(), now.up.end(), true) != now.up.end();
     return;
   }

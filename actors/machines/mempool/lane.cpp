@@ -81,6 +81,8 @@ bool lane::has_work() const {
 bool lane::worth_verifying(const sealed_batch& batch) const {
   const auto here = batch.tip();
   if (rival(here) && !forks.contains(here.seq)) return true;
+  // This number has its one buffered batch. We want only that same batch again, and only if its
+  // body was dropped.
   if (const auto waiting = buffered.find(here.seq); waiting != buffered.end()) {
     const auto& [header, body] = waiting->second;
     return !body && header.tip == here && header.signed_by == batch.signed_by;
@@ -139,6 +141,7 @@ void lane::recover(const batch_header& header) {
 }
 
 void lane::recover_forks() {
+  // A number has forked if it has a batch off the chain and one in it, or two off the chain.
   for (const auto& [seq, rivals] : off_chain) {
     const auto here = at(seq);
     if (!here && rivals.size() < 2) continue;
@@ -189,6 +192,9 @@ std::optional<batch_header> lane::next_off_chain() const {
   if (followers.size() == 1) return followers.front();
   std::sort(followers.begin(), followers.end(),
             [](const auto& a, const auto& b) { return a.tip < b.tip; });
+  // Measures each branch by walking up one number at a time. `level` has the digests of the
+  // follower's descendants with that number. Among branches of equal length, the lowest digest
+  // wins.
   std::size_t best = 0, max_length = 0;
   for (std::size_t i = 0; i < followers.size(); ++i) {
     std::set<digest> level{followers[i].tip.batch};
@@ -340,6 +346,8 @@ void lane::add_claim(node_index peer, const lane_tip& claimed) {
 void lane::add_ahead(node_index peer, const lane_tip& claimed) {
   auto& ahead = peers[peer].ahead;
   if (!ahead.empty() && ahead.back() == claimed) return;
+  // The peer's tip has moved back, or to another branch. So its earlier announcements no longer
+  // hold, and the list must stay ascending.
   if (!ahead.empty() && ahead.back().seq >= claimed.seq) ahead.clear();
   if (ahead.size() < claims_ahead)
     ahead.push_back(claimed);

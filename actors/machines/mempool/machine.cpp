@@ -73,11 +73,14 @@ void_batches replace_void_batches(recovered& recovered, const settings& configur
   std::erase_if(recovered.stored,
                 [&](const auto& x) { return x.epoch != configuration.nodes.epoch; }); // S25.1
   if (recovered.own_lane == lane_trust::lost || !configuration.nodes.votes(self)) return out;
+  // Tips sort by lane and number, so the operations keep their order in the new batches.
   std::ranges::sort(out.removed);
   auto tip = recovered.final_cut[self];
   for (const auto& each : out.removed) { // S25.2
     if (each.lane != self) continue;
     const auto old = read(each);
+    // Peers would refuse a new batch with erased arguments (`is_acceptable`). And a batch from
+    // before `first_own_epoch` may have been signed by a thief.
     if (old->erased > 0 || old->content.epoch < configuration.first_own_epoch) continue;
     const auto& resealed = out.resealed.emplace_back(
         seal(configuration.keys, batch{configuration.nodes.epoch, self, tip.seq + 1, tip.batch,
@@ -100,10 +103,12 @@ machine::machine(settings configuration, recovered from_storage)
       courier_(settings_.keys.self), own_lane_(from_storage.own_lane),
       own_lane_known_ms_(settings_.nodes.lanes, never) {
   if (!settings_.nodes.votes(settings_.keys.self)) own_lane_ = lane_trust::lost;
+  // The only voter has no peer to ask about its lane (S16.5).
   if (has_lane() && settings_.nodes.size == 1) own_lane_ = lane_trust::known;
   quotas_.update(std::move(from_storage.mesh), from_storage.usage, /*is_new=*/false);
   const std::size_t n = settings_.nodes.lanes;
   TALLYMESH_INVARIANT(n > 0 && full_cut(from_storage.final_cut, n));
+  // Only the lanes of voters can grow, so only they keep the announcements of the n peers.
   for (const auto& each : from_storage.final_cut)
     lanes_.emplace_back(each, settings_.nodes.votes(each.lane) ? n : 0,
                         settings_.peer_lane_window);
@@ -314,6 +319,9 @@ void machine::send_forwarded_batches() {
   }
   answer(courier_.take_answers());
   while (!has_lane() && !courier_.is_busy() && submitted_.has_ready()) {
+    // The answers that exist now do not depend on the next forwarded batch, so they leave at
+    // once. Those that `next_forwarded_batch` adds go to the courier, and wait until it is
+    // final.
     answer(submitted_.take_answers());
     auto forwarded = submitted_.next_forwarded_batch(forwarded_batch_limits_of(keys.self));
     if (forwarded.empty()) continue;
@@ -367,6 +375,8 @@ std::int64_t machine::next_own_lane_check_ms() const {
 }
 
 bool machine::may_create_batch() const {
+  // A node that has just got a lane can still have a forwarded batch under way. Its later
+  // operations must not pass that batch.
   if (!has_lane() || courier_.is_busy()) return false;
   const auto& local_lane = lanes_[settings_.keys.self];
   if (!submitted_.has_ready()) return false;
@@ -528,7 +538,8 @@ void machine::buffer(lane& lane, const batch_ptr& batch) {
   }
 }
 
-/// S1: without a certificate, only the next batch of the chain is stored.
+/// S1: without a certificate, only the next batch of the chain is stored. The caller must have
+/// checked `worth_verifying`, which ensures that a next batch names our tip as its parent.
 void machine::store_or_buffer(lane& lane, const batch_ptr& batch) {
   set_capacity(lane);
   if (lane.rival(batch->tip()))
@@ -797,6 +808,8 @@ void machine::on(const batches_wanted& event) {
   const auto existing = std::find_if(cuts_.begin(), cuts_.end(), [&](const auto& each) {
     return each.request.block == event.block;
   });
+  // Consensus asks a second time when the block has become certified. Requests that were given
+  // up for the mere proposal must then be sent again.
   if (existing != cuts_.end()) {
     next.request.certified = next.request.certified || existing->request.certified;
     *existing = std::move(next);
@@ -823,6 +836,8 @@ machine::cut_state machine::check_lane(pending_cut& pending, node_index index,
                                        std::size_t& size) {
   auto& lane = lanes_[index];
   const bool certified = pending.request.certified;
+  // `top` may be final here already, and its batches are then forgotten. Only the digest of the
+  // final tip itself is left to compare with.
   const auto& top = pending.request.cut[index];
   if (top.seq <= lane.final_tip.seq)
     return top.seq == lane.final_tip.seq && top != lane.final_tip ? cut_state::invalid
@@ -832,6 +847,8 @@ machine::cut_state machine::check_lane(pending_cut& pending, node_index index,
   auto at = top;
   while (at.seq > stop.seq) {
     const auto* here = lane.stored(at);
+    // A batch of a certified block is stored without waiting for its parent or for room
+    // (S32.3). So if it is buffered, we need not fetch it.
     if (!here && certified) {
       const auto waiting = lane.buffered.find(at.seq);
       if (waiting != lane.buffered.end() && waiting->second.header.tip == at
@@ -926,6 +943,7 @@ void machine::on(const cut_finalized& event) {
   quotas_.update(event.mesh, event.usage, /*is_new=*/true);
   for (const auto& each : event.cut) {
     if (!settings_.nodes.votes(each.lane)) continue;
+    // `finalize` goes on to store buffered batches, so it needs the limits after this block.
     if (!lanes_[each.lane].buffered.empty()) set_capacity(lanes_[each.lane]);
     courier_.finalized(lanes_[each.lane], each);
     lanes_[each.lane].finalize(each, to_persist_);
@@ -979,6 +997,8 @@ bool machine::may_serve(node_index to, fetch_batches& request) {
 /// stored at once. The others are buffered, and stored when they link to the chain (S1.3).
 void machine::read(node_index sender, const fetched_batches& message) {
   if (message.batches.empty()) return;
+  // We do not know yet whether these batches are certified, so this first check is the lenient
+  // one. It makes the number of the lane safe to use. The loops below check each batch again.
   if (message.batches.size() > batches_per_answer
       || !is_acceptable(message.batches.front(), /*certified=*/true)) {
     ++dropped_;
@@ -1063,6 +1083,7 @@ void machine::schedule() {
   // No event tells when a budget has been refilled, so we poll while something waits for one.
   if (submitted_.has_held() || std::ranges::any_of(lanes_, &lane::is_throttled))
     next = std::min(next, now_ms_ + settings_.announce_ms);
+  // An earlier alarm can stay: when it rings, this function sets the next one.
   if (next == never || (alarm_ms_ && *alarm_ms_ <= next)) return;
   alarm_ms_ = next;
   out_.emplace_back(set_alarm{next});

@@ -24,6 +24,8 @@ void quota_tracker::update(std::shared_ptr<const contracts::mesh_facts> mesh,
                            const std::vector<node_usage>& changed, bool is_new) {
   if (mesh) mesh_ = std::move(mesh);
   for (const auto& usage : changed) {
+    // A record has the whole backlog of its node, so it replaces the previous one. `backlogs_`
+    // counts by lane, which is another node's if the operations were carried or forwarded.
     auto& previous = usage_[usage.node];
     for (const auto& batch : previous.backlog) {
       backlogs_[batch.tip.lane].operations -= batch.operations + batch_weight;
@@ -56,6 +58,7 @@ void quota_tracker::set_time(std::int64_t wall_ms) {
     const auto limit = limits_of({name, self_}).gas_per_second;
     gas = limit ? gas - seconds * *limit : 0;
   }
+  // The other nodes share the refill of our budget equally, and one more share is left for us.
   for (auto& [home, bytes] : foreign_bytes_)
     bytes -= seconds / 86'400 * mesh_->bytes_per_day(self_) / (foreign_bytes_.size() + 1);
   const auto is_drained = [](const auto& each) { return each.second <= 0; };
@@ -141,6 +144,8 @@ admission quota_tracker::admit(const sender& source, std::size_t size_bytes,
     if (payer.budget_left() == 0) return admission::over_budget;
     if (!payer.allows(used, before.bytes))
       return limits.bytes_per_day ? admission::over_limit : admission::over_share;
+    // The counter drains at the rate of the limit. So an account may be ahead by the gas of one
+    // second.
     if (const auto gas = gas_used_.find(name); home == self_ && limits.gas_per_second
                                                && gas != gas_used_.end()
                                                && gas->second > *limits.gas_per_second)
@@ -176,6 +181,9 @@ std::size_t quota_tracker::max_in_lane(const sender& source) const {
   if (used.deferred_bytes >= max_deferred_bytes) return 0;
   const bool can_pay = name.empty() ? payer.allows_reserved() : payer.allows(used);
   if (!can_pay) return 0;
+  // If our newest deferred operations are in another lane, a voter carries them. It counts all
+  // our accounts as one sender. So we also watch their sum, and slow down at a quarter of that
+  // sender's limits.
   const auto local_usage = usage_.find(self_);
   const bool is_carried = local_usage != usage_.end() && !local_usage->second.backlog.empty()
                           && local_usage->second.backlog.back().tip.lane != self_;
@@ -187,6 +195,8 @@ std::size_t quota_tracker::max_in_lane(const sender& source) const {
   const auto limit = name.empty() ? max_deferred_of_node : max_deferred_of_account;
   const auto allowed =
       used.deferred == 0 ? SIZE_MAX : limit - std::min<std::size_t>(limit, used.deferred);
+  // Only a node whose operations we carry gets here without a budget. It still has its reserve,
+  // so a few of its operations get through, such as votes.
   return payer.budget_left() == 0 ? std::min(allowed, few_operations) : allowed;
 }
 

@@ -101,10 +101,13 @@ admission submissions::admit(operation& operation, unanswered& request, const am
   for (auto [at, end] = pending_.equal_range(operation.id); at != end; ++at) {
     auto& before = at->second;
     const auto& first = *before.op;
+    // Each account has its own ids. An operation that we carry for another node is not
+    // compared, because nobody has verified it yet.
     if (first.carried || author_of(first, self_) != author_of(operation, self_)) continue;
     if (first.contract != operation.contract || first.action != operation.action
         || first.arguments != operation.arguments)
       return admission::conflict;
+    // No answer waits for the first copy, so it is in a batch already.
     if (before.tickets.empty()) return admission::known;
     // While no batch can be created, repeated operations must not fill the memory.
     if (unanswered_operations_ >= 2 * max_.operations) return admission::overloaded;
@@ -156,6 +159,7 @@ void submissions::review(const quota_tracker& limits) {
 batch_ptr submissions::next_batch(batch empty, std::size_t max_bytes, std::size_t max_weight,
                                   const credentials& signer) {
   auto& out = empty.operations;
+  // This is an estimate: how many operations of the average size fit.
   out.reserve(std::min(queued_.operations, max_bytes * queued_.operations / queued_.bytes));
   std::vector<std::pair<pending*, std::size_t>> entries; // with their places in the batch
   std::size_t size = 0, weight = 0;
@@ -197,7 +201,9 @@ batch_ptr submissions::next_batch(batch empty, std::size_t max_bytes, std::size_
 
 std::vector<operation> submissions::next_forwarded_batch(const forwarded_batch_limits& limit) {
   std::vector<operation> out;
-  out.reserve(std::min(queued_.operations, limit.weight + 1)); // entries point into it
+  // Entries of `pending_` point into `out`, so it must never be reallocated. The room is
+  // enough, because each operation weighs at least 1.
+  out.reserve(std::min(queued_.operations, limit.weight + 1));
   std::size_t size = origin_signature_bytes, weight = 0;
   while (!turns_.empty()) {
     auto& next = turns_.front()->queue.front();
@@ -242,6 +248,8 @@ void submissions::remove_next() {
 
 void submissions::finalize(std::uint64_t seq) {
   while (!batches_.empty() && batches_.begin()->first <= seq) {
+    // Of a forwarded batch, only the first operation has an entry. It is the one with the
+    // origin signature.
     for (const auto& each : batches_.begin()->second->content.operations)
       if (!each.carried || each.has_origin_signature()) forget(each);
     batches_.erase(batches_.begin());

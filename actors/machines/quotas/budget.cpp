@@ -59,6 +59,7 @@ account_id payer_of(const operation& operation, const account_id& usual,
   const auto payer = quota_account(
       {std::string(full_name.substr(0, at)), *mesh.index_of(full_name.substr(at + 1))},
       usual.home, mesh);
+  // The author chooses the argument `payer`, so it must not be able to charge another node.
   return payer.home == usual.home ? payer : usual;
 }
 
@@ -133,6 +134,9 @@ bool balance::allows(const account_usage& account, std::uint64_t pending_bytes) 
          && used_by(account) + pending_bytes < limit_of(account).value_or(budget_left());
 }
 
+/// How long it takes from now until more than `bytes` are refilled, or a day if that is
+/// shorter. The first `+ 1` makes it "more than", and the second rounds the steps up. The
+/// present step has partly passed.
 std::int64_t balance::time_to_refill_ms(std::uint64_t bytes,
                                         std::uint64_t bytes_per_day) const {
   const auto steps = std::min<__uint128_t>(
@@ -144,6 +148,8 @@ std::int64_t balance::wait_ms(const account_usage& account) const {
   if (allows(account)) return 0;
   if (budget_left() == 0) return time_to_refill_ms(reserve_used + budget_used - budget, budget);
   const auto limit = limit_of(account);
+  // Without a limit, the account waits until its use is below the rest of the budget. The first
+  // falls while the second grows, so the two rates add up.
   return time_to_refill_ms(used_by(account) - limit.value_or(budget_left()),
                            limit.value_or(account_bytes_per_day_ + budget));
 }

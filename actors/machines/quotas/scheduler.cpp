@@ -51,6 +51,7 @@ scheduler::scheduler(std::vector<node_usage> stored,
         has_erased_ = has_erased_ || operation.erased;
       }
     }
+    // This must leave the same state as `close_record` has left after the block of this record.
     for (auto each : usage.accounts) {
       each.gas = each.bytes = 0;
       if (each.deferred > 0 || each.used_bytes > 0) node.accounts.emplace(each.name, each);
@@ -81,6 +82,8 @@ void scheduler::begin_block(block_height height, std::int64_t time_ms,
     if (node.usage.active_ms > time_ms - recent_ms) recent_.insert(number);
   }
   for (const auto number : waiting_)
+    // A record with the time of this block shows that block time has stood still since then.
+    // See `stalled_block_us`.
     if (const auto& usage = nodes_.at(number).usage;
         usage.time_ms == time_ms && usage.busy_until_us > clock_us_)
       active(number).usage.busy_until_us -= stalled_block_us;
@@ -176,6 +179,8 @@ void scheduler::defer(const account_id& payer, const ordered_operation& ordered,
                    [&](const auto& x) { return x.tip == tip && x.is_reserved == is_reserved; });
   if (batch == backlog.end())
     batch = backlog.insert(batch, {.tip = tip, .is_reserved = is_reserved, .height = height_});
+  // The indexes of a batch come in ascending order, so this never shrinks the bitmap, and the
+  // new bit is in its last byte.
   batch->bitmap.resize(ordered.index / 8 + 1);
   batch->bitmap.back() |= 1 << ordered.index % 8;
   ++batch->operations;
@@ -224,6 +229,8 @@ const deferred_operation* scheduler::next_of(const node_state& node) const {
   return best;
 }
 
+/// S33.4: the node that has had credit longest is first. A node that can run nothing is put
+/// into `blocked_`, and the search goes on with the others.
 const deferred_operation* scheduler::next() {
   while (block_gas_used_ < block_gas && waiting_.size() > blocked_.size()) {
     const auto number = std::ranges::min(waiting_, {}, [&](node_index each) {
@@ -236,10 +243,12 @@ const deferred_operation* scheduler::next() {
 }
 
 std::size_t scheduler::max_resumed() const {
+  // Each one uses at least `handling_gas`, and the last one can begin just below `block_gas`.
   return waiting_.empty() ? 0 : block_gas / handling_gas + 1;
 }
 
 void scheduler::remove(const deferred_operation& done, std::uint64_t gas) {
+  // `name` and `home` are copies, because `done` is destroyed below when it leaves its queue.
   const auto [name, home] = done.payer;
   auto& node = active(home);
   // `charge_gas` takes credit only for gas beyond the base. A deferred operation also pays for
@@ -311,6 +320,8 @@ void scheduler::use_credit(node_state& node, std::uint64_t gas) {
 void scheduler::charge_gas(const account_id& payer, std::uint64_t gas, const grant& granted) {
   auto& node = active(payer.home);
   account_of(node, payer.name).gas += gas;
+  // Notes who is active, for `is_alone` in `use_credit`. When the account changes,
+  // `author_changed_ms` gets the time of the previous account's last operation.
   if (!granted.is_reserved) {
     auto& usage = node.usage;
     if (usage.last_author != payer.name) {
@@ -348,6 +359,7 @@ void scheduler::charge_bytes(const account_id& payer, std::uint64_t bytes,
   }
   account.bytes += bytes;
   if (!payer.name.empty()) account.used_bytes += bytes;
+  // A charge is never split: while any budget is left, the budget pays all of it.
   const bool has_budget = usage.budget_used_bytes < usage.bytes_per_day;
   if (has_budget)
     usage.budget_used_bytes += bytes;

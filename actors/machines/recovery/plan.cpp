@@ -56,6 +56,8 @@ public:
                                              + " needs the statements of at least "
                                              + std::to_string(nodes_.faulty() + 1) + " of its "
                                              + std::to_string(nodes_.size) + " voters");
+    // A participant whose ledger is still in an earlier epoch becomes a voter of the next one,
+    // but adds no blocks.
     for (const auto& [number, participant] : participants_)
       if (participant->epoch == nodes_.epoch) TALLYMESH_CHECK(add_content(*participant));
     for (const auto& [number, participant] : participants_)
@@ -128,6 +130,7 @@ private:
     for (const auto& each : statement.batches) {
       if (each->content.epoch != nodes_.epoch || !epoch_.keys.check(each->as_item()))
         return refusal_of(statement, errc::bad_signature, "has an invalid batch");
+      // Nobody could execute a batch with erased arguments, so it counts as missing.
       if (each->erased == 0) batches_.emplace(each->id, each);
     }
     if (!has_valid_ledger(statement))
@@ -141,7 +144,9 @@ private:
   }
 
   /// `executed` is only the end of a ledger. It must be a chain that begins with a block whose
-  /// finalization is known (the anchor), or else directly after the start of the epoch.
+  /// finalization is known (the anchor), or else directly after the start of the epoch. A view
+  /// below the parent's makes the unsigned difference huge, so a block without a certificate
+  /// cannot go back in views either.
   bool has_valid_ledger(const statement& statement) const {
     const auto* parent = epoch_.start.get();
     for (const auto& each : statement.executed) {
@@ -164,6 +169,8 @@ private:
   std::optional<std::vector<batch_ptr>> added_by(const sealed_block& block,
                                                  const statement& source,
                                                  std::span<const block_ptr> between) const {
+    // The tips of the parent's full cut. A lane without batches has no entry, and so gets the
+    // zero digest, which is the parent of its first batch.
     std::map<node_index, digest> before;
     for (const auto& tip : source.cut)
       before[tip.lane] = tip.batch;
@@ -202,6 +209,8 @@ private:
   /// S30.3: the highest view wins, then the longest ledger that does not go beyond the base.
   void consider(candidate next) {
     if (next.block != epoch_.start && !certified_.contains(next.block->id)) return;
+    // A source whose ledger goes beyond the base could not accept the plan (S30.7), so any
+    // other source of the same block ranks higher.
     const auto rank = [&](const candidate& choice) {
       return std::tuple(choice.block->content.view,
                         choice.source->height <= base_of(choice)->content.height,
@@ -218,7 +227,9 @@ private:
     for (const auto& each : source.executed)
       consider({each, &source, {}});
     std::map<digest, std::vector<block_ptr>> paths{{head_of(source)->id, {}}};
-    for (const auto& [view_and_id, block] : pending_) { // parents first
+    // `paths` has the blocks that lead from the source's ledger to each block that it can
+    // execute. `pending_` is sorted by view, so a parent comes before its children.
+    for (const auto& [view_and_id, block] : pending_) {
       const auto parent = paths.find(block->content.parent);
       if (parent == paths.end() || block->content.closes) continue; // S30.3
       auto path = parent->second;
@@ -279,6 +290,7 @@ private:
       out.batches.insert(out.batches.end(), added.begin(), added.end());
     }
     const auto& base = *base_of(best_);
+    // The source's ledger can go on after the base, with blocks that have no certificate.
     std::erase_if(out.executed,
                   [&](const auto& each) { return each->content.height > base.content.height; });
     const bool has_anchor = !out.executed.empty() && finalized_.contains(out.executed[0]->id);
@@ -337,6 +349,8 @@ result<std::vector<handover>> max_history(std::span<const statement> statements,
   return longest_chain;
 }
 
+/// Up to `final_height` the blocks have a finalization, so all honest ledgers agree there.
+/// Above it, `head` must be one of the plan's blocks.
 bool computed_plan::continues(const sealed_block& head) const {
   const auto is_head = [&](const block_ptr& each) { return each->id == head.id; };
   return head.content.height <= plan.terms.final_height
