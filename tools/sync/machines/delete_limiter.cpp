@@ -35,6 +35,7 @@ void delete_limiter::record(const table_changes& transaction, std::uint64_t time
     if (change.lost() > 0) {
       tables_[table].current += change.lost();
     } else if (const auto lost = tables_.find(table); lost != tables_.end()) {
+      // The new rows make up for earlier losses, first for those of the current interval.
       auto gained = change.added - change.removed;
       for (auto* count : {&lost->second.current, &lost->second.previous}) {
         const auto regained = std::min(gained, *count);
@@ -48,6 +49,7 @@ void delete_limiter::record(const table_changes& transaction, std::uint64_t time
 
 void delete_limiter::advance_to(std::uint64_t time_ms) {
   const auto interval = time_ms / interval_ms;
+  // Times can go back. Such a transaction counts in the current interval.
   if (interval <= interval_) return;
   for (auto& [table, lost] : tables_)
     lost = {0, interval == interval_ + 1 ? lost.current : 0};

@@ -60,17 +60,19 @@ value_map expected_values(const captured_table& table, const row_image& row) {
   return values;
 }
 
-/// The condition for these old values. Without any, the row must at least exist.
+/// Returns the condition that the row has these old values. If there are none, the condition is
+/// only that the row exists.
 value or_present(value_map expected) {
   return expected.empty() ? value("present") : value(std::move(expected));
 }
 
-/// Moves the counters that `earlier` adds to from `expected`, the condition of a later step, to
-/// its own condition. They no longer have these values afterwards. Both steps are in one
-/// transaction, so a counter with another value still stops the later one.
+/// An earlier step of the transaction adds to a counter, so a later step cannot expect the
+/// value that the person has seen. This moves such counters from `expected`, the condition of
+/// the later step, to the condition of `earlier`. Both steps are in one transaction, so a
+/// counter with another value still stops the later one.
 ///
-/// That conflict is then one of `earlier`. So once a person has decided about it too, the
-/// values that were shown there count.
+/// That conflict is then reported for `earlier`. If a person has decided about `earlier` too,
+/// we expect the values that were shown with that decision.
 void expect_counters_in(entry& earlier, value_map& expected) {
   auto& addition = earlier.steps.back();
   if (addition.action != entry_action::store) return;
@@ -110,6 +112,7 @@ step overwriting_step(const entry& change) {
   auto store = unconditional_store(change);
   if (!change.before || !change.before->problem.empty()) return store;
   const auto changed = changed_fields(change);
+  // A counter that has changed without a difference, as from NULL, keeps its new value.
   std::erase_if(*store.arguments.as<value_map>(), [&](const auto& field) {
     return change.table->counters.contains(field.first)
            && (!changed.contains(field.first) || find(change.differences, field.first));
@@ -158,6 +161,7 @@ void shorten_condition(const captured_table& table, step& change) {
     old = plain_sha256(content).hex();
     name = "sha256(" + name + ")";
   }
+  // A value_map must be sorted by name, and the new names can have broken that order.
   std::ranges::sort(*expected, {}, &value_map::value_type::first);
 }
 
@@ -169,6 +173,7 @@ std::optional<step> step_in_place(const entry& change, const chain_row& theirs) 
     return delete_step(
         table, *change.before,
         change.overwrites() ? value() : or_present(expected_values(table, *change.before)));
+  // A backfill that has only the key has no value to send.
   if (change.action == entry_action::backfill)
     return change.after->values.size() > table.key.size() ? std::optional(backfill_step(change))
                                                           : std::nullopt;
@@ -187,6 +192,7 @@ std::optional<unsendable> unreadable_part(const entry& change) {
   if (change.problem) return unsendable{&change, *change.problem};
   if (change.after && !change.after->problem.empty())
     return refusal_of(change, change.after->problem);
+  // An overwrite sends no old values, so they need not be readable if the key is.
   if (change.before && !change.before->problem.empty()
       && (!change.overwrites() || change.key.empty()))
     return refusal_of(change, "its old " + change.before->problem);
@@ -254,6 +260,8 @@ public:
     for (const auto& path : paths_)
       if (path.current != nullptr && !final_keys.insert(path.current->key).second)
         return refusal_of(*path.last, "two rows would get one key");
+    // We first add the steps for the rows that the chain has. `add_store` can give its step to
+    // the entry that frees the key, and it must come after that entry's move or delete.
     for (const auto& path : paths_)
       if (is_on_chain(path)) path.current != nullptr ? add_move(path) : add_delete(path);
     for (const auto& path : paths_)
@@ -370,8 +378,12 @@ void entry::derive_keys() {
   const auto& newest = after ? after : before;
   key = newest ? newest->key : row_key();
   old_key = before && before->key != key ? before->key : row_key();
+  // A delete or a new key can fail because other rows refer to the old key. In a table with
+  // references or unique values, any change can fail because of another row.
   is_ordered = !after || !old_key.empty() || table->has_constraints;
   is_addition = !differences.empty() && changed_fields(*this).size() == differences.size();
+  // A backfill has only a new image, so it would look like an insert below. But it creates no
+  // row (R3.3), and gets no links.
   if (action == entry_action::backfill) return;
   static const row_image none;
   constexpr std::string_view unreferenced = "~";
@@ -466,6 +478,7 @@ std::set<row_key> moved_keys(const unit& entries) {
 }
 
 bool has_overlapping_moves(const unit& entries) {
+  // `taken`: the keys that a row has got although no row of this unit had left them.
   std::set<row_key> left, taken;
   for (const auto* change : entries) {
     if (change->old_key.empty()) continue;
@@ -508,8 +521,10 @@ std::optional<unsendable> build_steps(const unit& entries,
   TALLYMESH_INVARIANT(!entries.empty());
   for (const auto* change : entries)
     if (auto refusal = unreadable_part(*change)) return refusal;
+  // The entries that applications write have got their steps when they were decoded.
   if (!entries.front()->is_captured) return std::nullopt;
   const auto moved = moved_keys(entries);
+  // The `move_planner` compares whole rows, but an update in place can lack long values (R7.8).
   for (std::size_t i = 0; i < entries.size(); ++i)
     if (moved.contains(entries[i]->key) && entries[i]->old_key.empty())
       add_unchanged(entries, i);
@@ -540,11 +555,14 @@ void expect_seen_values(const unit& entries) {
   for (auto* change : entries) {
     if (!change->seen || change->steps.size() != 1) continue;
     auto& sent = change->steps.front();
+    // An empty `seen` means that the person has seen the row as deleted.
     if (change->seen->empty()) {
       if (change->action == entry_action::store) sent.expect = "absent";
       continue;
     }
     auto expected = *change->seen;
+    // A store depends only on the fields that it writes or had expected. Partners may go on
+    // changing the others.
     if (sent.action == entry_action::store) {
       const auto* old = sent.expect.as<value_map>();
       std::erase_if(expected, [&](const auto& field) {
@@ -605,6 +623,7 @@ step unconditional_store(const entry& change) {
 
 field_names changed_fields(const entry& change) {
   field_names changed;
+  // We cannot compare a value that cannot be read, so it counts as changed.
   for (const auto* image : {&change.before, &change.after})
     if (*image) changed.insert((*image)->unreadable.begin(), (*image)->unreadable.end());
   const bool is_update = change.before && change.after && change.old_key.empty();

@@ -15,6 +15,7 @@ static std::string plain_name(const std::string& name) {
 column_fields match_by_name(const std::vector<std::string>& columns,
                             const std::vector<std::string>& fields) {
   column_fields matched;
+  // By plain name, the columns and the fields that have no exact match.
   std::map<std::string, std::pair<std::vector<std::string>, std::vector<std::string>>> similar;
   for (const auto& column : columns) {
     if (std::ranges::count(fields, column) > 0)

@@ -26,6 +26,8 @@ remedy remedy_from_local(const differing_row& row) {
 remedy remedy_in_place(const streaming::held_row& row, bool is_local, occupant theirs,
                        bool is_compared) {
   if (row.decision == decision::discard) return remedy::give_up;
+  // Without `has_left`, no held change has touched the row that the chain may have under this
+  // key. So only a comparison of the whole table may delete it.
   const bool has_old_row = theirs == occupant::present && (row.has_left || is_compared);
   if (!is_local) return has_old_row ? remedy::remove : remedy::none;
   if (row.is_erased()) return remedy::withhold;
@@ -35,9 +37,11 @@ remedy remedy_in_place(const streaming::held_row& row, bool is_local, occupant t
 }
 
 /// A snapshot from Kafka can have put the row under its new key before the event of the move
-/// has come. Then the chain has the key and lacks the origin, and the row needs only its
-/// values.
+/// has come. Then the chain has the key and lacks the origin, and the row needs only its values
+/// (`has_arrived`).
 move_order::move move_order::next(chain_state chain, bool is_last) {
+  // In a circle, the first row finds its new key taken by the last one, which has yet to move.
+  // The chain lets it wait for that key, so its occupant must not be removed.
   const bool may_wait = is_first_ && shape_ != shape::path;
   is_first_ = false;
   const bool has_key = chain.at_key == presence::present;
@@ -57,6 +61,8 @@ move_order::move move_order::next(chain_state chain, bool is_last) {
   const move step{.removes_occupant = has_key && !has_arrived && !(moves && may_wait),
                   .action = action,
                   .is_attached = first_waits_ && shape_ == shape::circle};
+  // The next row wants the key that this one comes from. That is free unless the chain keeps a
+  // row there which we have not moved.
   occupant_ = has_origin && !moves ? occupant::present : occupant::gone;
   first_waits_ = first_waits_ || (may_wait && occupant_ == occupant::gone);
   return step;

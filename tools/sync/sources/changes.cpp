@@ -50,11 +50,13 @@ error forbidden_row(const table_binding& binding) {
 logged_change store_of(const table_binding& binding, row_image row, bool is_insert) {
   logged_change change{
       .table = &binding.rules, .key = std::move(row.key), .is_insert = is_insert};
+  // The key cannot be read, or the table has none. The change must still name its table.
   if (change.key.empty()) change.key.table = binding.rules.chain;
   if (!row.problem.empty())
     change.problem = make_error(errc::malformed, std::move(row.problem));
   else if (!may_store(*binding.declared, binding.account.actor(), row.values))
     change.problem = forbidden_row(binding);
+  // This comes before the `row_id` is added, which is no shared field.
   const bool is_whole = row.values.size() == binding.fields.size();
   if (binding.rules.is_keyless)
     put(row.values, row_id_field, row_id_from(client::new_operation_id()));

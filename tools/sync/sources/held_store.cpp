@@ -133,6 +133,7 @@ result<held_rows> held_store::look_up(const std::set<row_key>& keys, bool only_s
                   ours_.select("held_rows_with_keys",
                                {{"keys", sql.key_list(part)},
                                 {"condition", only_staged ? sql.fill("is_staged") : "true"}}));
+    // A key can have a kept row and a staged one. The staged one comes second, and replaces it.
     for (const auto& row : rows)
       found[row_key::from_text(row["row_key"])] = held_row_in(row);
     return {};
@@ -157,6 +158,7 @@ result<void> held_store::each_page(const std::string& table, std::optional<std::
       page[row_key::from_text(row["row_key"])] = held_row_in(row);
     if (!page.empty()) TALLYMESH_CHECK(visit(std::move(page)));
     if (rows.size() < page_rows) return {};
+    // The next page begins just after the last key. `first_key` is the first argument.
     arguments.front().sql = sql.text(rows.back()["row_key"] + " "); // sorts before any digit
   }
 }
@@ -192,6 +194,7 @@ result<void> held_store::insert(const held_rows& rows, const std::string& stage,
           const auto& version = row.version() ? *row.version() : none;
           const bool is_row =
               key.table != streaming::link_table && key.table != streaming::open_table;
+          // A row that was only now found to be erased gets `height` as its `erased_at`.
           all.push_back(
               {text_or_null(key.to_text()),
                text_or_null(is_row ? key.table : ""),
@@ -241,6 +244,8 @@ result<std::string> held_store::stage(const streaming::held_update& update,
   std::string staged;
   const auto write = [&]() -> result<void> {
     TALLYMESH_TRY(const auto before, read_header());
+    // The digest need not cover the content of the rows. It only has to differ from that of
+    // every other update, so it covers the earlier digests and the number of the operation.
     auto content = before.digest + before.staged_digest + " " + std::to_string(operation);
     std::vector<row_key> keys;
     for (const auto& [key, row] : update.rows)
@@ -287,12 +292,15 @@ result<void> held_store::drop_staged() {
 result<void> held_store::start_over(bool has_lost_rows) {
   TALLYMESH_CHECK(drop_staged());
   const auto drop_rows = [&]() -> result<void> {
+    // If rows are lost, those that are marked as erased stay, so that their local rows are
+    // still not sent. The word "lost" equals no digest that a position can have.
     TALLYMESH_CHECK(ours_.execute(
         "drop_doubtful_rows",
         {{"condition", has_lost_rows ? sql_fragment("erased_key is null") : "true"}}));
     return ours_.set_state({{state_key::held_digest, has_lost_rows ? "lost" : nothing_held}});
   };
   TALLYMESH_CHECK(ours_.transaction(drop_rows));
+  // In SQLite, the write-ahead log would keep the values of the dropped rows.
   return ours_.execute("forget_old_pages");
 }
 
@@ -300,6 +308,8 @@ result<void> held_store::suspect(const std::string& table, const std::string& ca
                                  std::uint64_t seen_ms) {
   TALLYMESH_CHECK(ours_.suspect(table, cause));
   TALLYMESH_TRY(const auto before, read_header());
+  // A start compares these times, so the new one must be higher even if the clock has gone
+  // back.
   const auto time_ms = std::max(
       {static_cast<std::uint64_t>(wall_clock_ms()), before.suspected_ms + 1, seen_ms + 1});
   return ours_.set_state({{state_key::suspected_ms, std::to_string(time_ms)}});
@@ -326,6 +336,7 @@ result<void> held_store::add_compared(const std::set<row_key>& keys) {
   std::vector<row_key> replaced;
   for (const auto& key : keys) {
     const auto found = stored_rows.find(key);
+    // A row that waits already is left to the repair of its own group.
     if (found != stored_rows.end() && found->second.group != 0) continue;
     if (found != stored_rows.end()) replaced.push_back(key);
     const auto number = ++stored.last_number;
@@ -362,6 +373,8 @@ result<void> held_store::purge(const erased_row& order, chain_view& chain) {
   TALLYMESH_TRY(
       const auto marked,
       ours_.select("erased_held_rows", {{"keys", sql.key_list(std::array{order.key})}}));
+  // Whether a held row is known to be the erased one: it comes from the order's key, or was
+  // marked as erased since the order.
   const bool is_found =
       std::ranges::any_of(
           rows,

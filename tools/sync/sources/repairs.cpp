@@ -131,6 +131,8 @@ public:
     TALLYMESH_CHECK(each_in_place("is_written_in_place"));
     if (is_whole_)
       TALLYMESH_CHECK(binding_.rules.is_keyless ? compare_without_key() : compare());
+    // The table can now differ from the chain. Either a discarded row has stayed here, or the
+    // table also receives, and its rows of other writers were not compared.
     if (has_given_up_ || binding_.receives) // L9
       return job_.held.suspect(binding_.settings.local, has_given_up_
                                                             ? "changes of it were discarded"
@@ -147,6 +149,7 @@ private:
     else if (change.is_delete())
       --gained_rows_;
     TALLYMESH_CHECK(job_.sender.add(std::move(change)));
+    // In an initial load, each row is a transaction of its own.
     return group_ == 0 ? job_.commit({}) : result<void>();
   }
 
@@ -209,6 +212,7 @@ private:
   /// `now`: null if the database has no such row.
   remedy remedy_for(const row_key& key, const held_row& row, const logged_change* now,
                     occupant theirs) {
+    // `take` also marks the chain's row as matched, so that `compare` does not delete it.
     if (is_whole_ && !on_chain_.take(key)) theirs = occupant::gone;
     return repairing::remedy_in_place(row, now != nullptr, theirs, is_whole_);
   }
@@ -449,6 +453,7 @@ private:
 
   result<void> move_row(const row_key& key, const held_row& row, logged_change store,
                         repairing::move_order::move step) {
+    // The key is dealt with here, so `compare` must not find it among the chain's rows.
     on_chain_.take(key);
     if (step.removes_occupant) TALLYMESH_CHECK(emit(removal_of(key, row)));
     store.is_attached = step.is_attached;
@@ -461,7 +466,9 @@ private:
 
   // --- The whole table
 
-  /// Where others may write too, only this account's rows are deleted.
+  /// Whether a row of the chain that the table lacks is ours to delete. Others may write the
+  /// table too if it has an owner in its key, or `on_conflict = "local"`. Then only the rows
+  /// that this account has changed last are ours.
   bool is_ours(const std::string& author) const {
     return author == job_.chain.self.account
            || (binding_.settings.on_conflict != conflict_rule::local
@@ -506,6 +513,7 @@ private:
     for (const auto& [hex, height] : *orders) {
       if (hex.empty() || on_chain_.rest().contains(hex)) continue;
       TALLYMESH_TRY(const auto last, last_change_of(node, declared_, {table_, hex}));
+      // A change after the order is of a new row under that key, which is not erased.
       if (!is_present(last) && last.height <= height) erased_.insert(hex);
     }
     return {};
@@ -549,6 +557,8 @@ private:
     if (!row.key.empty() && (held_keys_.contains(row.key.hex) || !binding_.is_logged(row.key)))
       return {};
     const auto theirs = on_chain_.take(row.key);
+    // A row with values that the account cannot read on the chain is always sent, because we
+    // cannot tell whether they are equal.
     if (theirs && row.opaque.empty() && is_same_content(content_of(binding_, row), *theirs))
       return {};
     const auto action = repairing::remedy_from_local(
@@ -604,6 +614,7 @@ private:
     const bool is_discarded = unkeyed_.decision == decision::discard;
     std::uint64_t missing = 1; // unless they are counted below, assume that some are
     if (unkeyed_.decision != decision::overwrite && (counts_.size() > 0 || !erased_.empty())) {
+      // The counting below uses up `counts_`, and the rows that are sent later need it again.
       auto all = counts_;
       missing = 0;
       TALLYMESH_CHECK(each_local_row([&](const row_image& row) {
@@ -722,6 +733,7 @@ result<void> repair_group(repair_job& job, std::uint64_t group) {
   for (auto table = tables.rbegin(); table != tables.rend(); ++table) {
     TALLYMESH_CHECK(table->remove_rows());
   }
+  // Each table is dropped when it is done, which frees the digests of its rows.
   for (; !tables.empty(); tables.pop_front()) {
     TALLYMESH_CHECK(tables.front().write_rows());
   }
@@ -751,10 +763,13 @@ result<void> repair_rows(const plan& planned, local_database& local, chain_view&
   TALLYMESH_TRY(job.height, head_height(chain.node, /*is_latest=*/true));
   TALLYMESH_CHECK(merge_groups_of_whole_tables(job));
   TALLYMESH_TRY(const auto before, held.read_header());
+  // The position moves to the point of the repair before any of its rows is sent.
   if (!point.reached.empty()) TALLYMESH_CHECK(job.commit({.reached = point.reached}));
   constexpr std::uint64_t groups_at_once = 1000;
   std::uint64_t last_group = 0;
   for (;;) {
+    // A group that this repair holds again gets a number above `before.last_number`. So it
+    // waits for the next repair, and the loop ends.
     TALLYMESH_TRY(const auto groups, due_groups(planned, local, last_group + 1,
                                                 before.last_number, groups_at_once));
     if (groups.empty()) break;

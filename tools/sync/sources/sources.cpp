@@ -94,6 +94,7 @@ result<std::optional<std::uint64_t>> retained_log_bytes(const plan& planned,
 
 result<void> check_log_is_original(const settings& file, const plan& planned,
                                    local_database& local, chain_view& chain) {
+  // While grants are missing, the account may not be able to examine the log.
   if (reads_slot(planned) && planned.can_send && planned.grants.empty())
     TALLYMESH_CHECK(examine_log(file, planned, local, chain));
   return {};

@@ -59,6 +59,7 @@ private:
   void transfer(std::pair<std::string, Second>& pair) {
     (*this)(pair.first, pair.second);
   }
+  /// Makes `content` hold the alternative with this index, which is known only at run time.
   template <std::size_t Index = 0>
   void choose(value& content, std::size_t index) {
     if constexpr (Index < std::variant_size_v<value::holder>)

@@ -124,6 +124,7 @@ private:
     end.is_reading = true;
     TALLYMESH_TRY(auto delay, log_->obstacle());
     TALLYMESH_TRY(const bool is_sending, delay.empty() ? sender_->begin_round() : false);
+    // We read on while the receipts are on their way, so that the next round is ready.
     if (is_sending) {
       TALLYMESH_CHECK(log_->read(*sender_));
       end = {.has_progress = true, .is_reading = true};
@@ -139,6 +140,7 @@ private:
     if (!delay.empty()) end.delay = delay;
     if (sender_->take_wish_for_repair()) TALLYMESH_CHECK(poll_repairs());
 
+    // Ask again, because the source may have reached the point of the repair in this round.
     TALLYMESH_CHECK(prepare_repair());
     if (!point_ || !sender_->is_drained()) return end;
     TALLYMESH_CHECK(local_.while_idle([&] {

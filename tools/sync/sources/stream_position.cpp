@@ -17,6 +17,7 @@ std::optional<stream_position> stream_position::from_text(const std::string& tex
       >> found.open_id >> std::ws;
   std::getline(words, found.of_source);
   if (found.open_id == "-") found.open_id.clear();
+  // The parsing above ignores errors, so we accept only a text that we would write ourselves.
   return found.to_text() == text ? std::optional(found) : std::nullopt;
 }
 

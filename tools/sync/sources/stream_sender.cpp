@@ -34,6 +34,7 @@ stream_sender::stream_sender(const plan& planned, local_database& local, chain_v
 /// any staged rows are dropped. If it is neither, the held rows are lost, and the source must
 /// find them again.
 result<void> stream_sender::open() {
+  // The room that the step for the position of one stream needs in an operation.
   constexpr std::size_t move_bytes = 300;
   TALLYMESH_TRY(node_, options_.connect());
   TALLYMESH_TRY(const auto height, head_height(chain_.node, /*is_latest=*/true));
@@ -73,6 +74,8 @@ result<void> stream_sender::open() {
     known_start.lost_since = position_.held_since;
   }
   TALLYMESH_TRY(const auto streams, log_.open(known_start));
+  // This moves the position, so it comes after `log_.open`, which refuses a database that must
+  // not send (L3).
   if (stored.digest == digest && !stored.staged_digest.empty())
     TALLYMESH_CHECK(drop_staged_rows_for_good());
 
@@ -105,8 +108,11 @@ result<void> stream_sender::drop_staged_rows_for_good() {
 }
 
 result<void> stream_sender::refresh_held_rows() {
+  // While rows are staged, tally_held is not settled. `end_round` updates `has_held_rows_` once
+  // it has kept or dropped them.
   if (has_staged_) return {};
   TALLYMESH_TRY(has_held_rows_, held_.has_rows());
+  // The streamer takes new erasures only between rounds.
   if (!lines_.empty()) return {};
   TALLYMESH_CHECK(watch_erasures());
   TALLYMESH_TRY(
@@ -161,6 +167,7 @@ result<void> stream_sender::watch_erasures_anew() {
 }
 
 result<row_trail> stream_sender::follow(erased_row& row, whereabouts where) {
+  // The changes of the open round can have moved the row, and have no outcome yet.
   if (has_staged_ || !lines_.empty()) return row_trail{row_trail::finding::unsettled};
   if (row.number > last_watched_) TALLYMESH_CHECK(watch_erasures());
   const auto* binding = plan_.of_local(row.local_table);
@@ -203,6 +210,8 @@ result<void> stream_sender::add(logged_change change) {
   const auto& limits = options_.limits;
   change.number = incoming_count_++;
   incoming_bytes_ += change.size_bytes;
+  // A segment is about half of a round. It never ends before an attached change, which must
+  // stay in the operation of the change before it.
   const bool is_segment = incoming_.size() >= limits.max_operations * limits.max_changes / 2
                           || incoming_bytes_ >= limits.max_operations * limits.max_bytes / 2;
   if (is_segment && !change.is_attached && !incoming_.empty()) TALLYMESH_CHECK(spill());
@@ -286,6 +295,8 @@ result<std::string> stream_sender::stage(const streaming::holder& held,
 
 result<bool> stream_sender::must_wait(large_transaction& large) {
   const bool is_repair = large.end.is_repair();
+  // `doubles_a_key` needs all changes in memory. So here the mere possibility is enough to
+  // wait.
   bool waits = large.all.has_cause || large.all.may_double_keys;
   TALLYMESH_CHECK(large.changes.rewind());
   while (!waits && has_held_rows_ && !is_repair && large.changes.has_more()) {
@@ -293,6 +304,8 @@ result<bool> stream_sender::must_wait(large_transaction& large) {
     TALLYMESH_TRY(const auto held, holder_for(segment, /*is_repair=*/false));
     waits = held.blocks(segment);
   }
+  // The delete limiter judges a waiting transaction of the log later, in its repair. If the
+  // chain has parts of the transaction, it was judged before the first one.
   if ((waits && !is_repair) || !machine_->open_id().empty()) return waits;
   TALLYMESH_TRY(const auto empty_tables, emptied_by(large.all.large_losses()));
   large.paused_tables = machine_->tables_to_pause(large.all, large.end.time_ms, empty_tables);
@@ -313,6 +326,7 @@ result<void> stream_sender::advance(large_transaction& large) {
     auto segment = large.end;
     TALLYMESH_TRY(segment.changes, large.changes.next_segment());
     segment.size = large.changes.has_more() ? extent::segment : extent::last_segment;
+    // The position of the commit goes only with the last segment.
     if (large.changes.has_more()) segment.reached.clear();
     large.count -= segment.changes.size();
     machine_->add_segment(std::move(segment), large.all);
@@ -320,6 +334,8 @@ result<void> stream_sender::advance(large_transaction& large) {
   return {};
 }
 
+/// Stages all changes of the transaction as held, segment by segment, and writes the one
+/// operation that moves the position past it.
 result<void> stream_sender::hold(large_transaction& large) {
   const auto& end = large.end;
   streaming::holder::context context{end.is_repair(), large.paused_tables,
@@ -331,6 +347,7 @@ result<void> stream_sender::hold(large_transaction& large) {
     TALLYMESH_TRY(auto segment, large.changes.next_segment());
     if (!end.is_repair()) machine_->watched().screen(segment);
     for (auto& change : segment) {
+      // The file has the refused change as it was read, so it lacks the cause of the refusal.
       if (large.refused && change.number == large.refused->cause.number)
         change = large.refused->cause;
       if (change.number >= context.sent) streaming::advance(passing.reached, change.reached);
@@ -381,6 +398,8 @@ void stream_sender::write_round(const std::vector<streaming::operation>& round,
     position.open_id = operation.open_id;
     position.suspected_ms = std::max(position.suspected_ms, suspected_ms_);
     if (&operation == &round.back() && !digest.empty()) {
+      // These are the first held rows. If they get lost, they are looked for from this height
+      // (L6).
       if (position.held_digest == nothing_held) position.held_since = staged_at_;
       position.held_digest = digest;
     }
@@ -430,6 +449,7 @@ result<std::string> stream_sender::end_round() {
   for (const auto& response : responses)
     receipts.push_back(receipt_in(response));
   const auto failed = std::ranges::find_if_not(receipts, is_done);
+  // The operation can still be executed, so `lines_` stays, and `begin_round` sends it again.
   if (failed != receipts.end() && failed->result == sending::receipt::outcome::unknown) {
     TALLYMESH_CHECK(log_.confirm({}));
     return failed->detail;
@@ -437,6 +457,7 @@ result<std::string> stream_sender::end_round() {
   lines_.clear();
 
   const auto deletes = machine_->deletes();
+  // The one operation that passes a large held transaction is ours, and not the streamer's.
   streaming::streamer::round_outcome outcome{.done = 1};
   if (!large_ || large_->state != phase::holding) {
     TALLYMESH_TRY(outcome, machine_->finish_round(receipts));
@@ -463,6 +484,7 @@ result<std::string> stream_sender::end_round() {
   streaming::advance(on_chain_, moved);
   if (has_staged_) {
     has_staged_ = false;
+    // The staged rows belong to the last operation, which is done only if all are.
     TALLYMESH_CHECK(failed == receipts.end() ? held_.keep_staged(receipts.back().height)
                                              : held_.drop_staged());
     TALLYMESH_TRY(has_held_rows_, held_.has_rows());

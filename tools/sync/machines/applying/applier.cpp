@@ -293,6 +293,7 @@ bool applier::reads_linked_rows(const inbox_read& inbox) {
     keys.insert(change.key);
   for (const auto& key : inbox.linked)
     keys.insert(key);
+  // The second request has all linked keys already, so it follows no further moves.
   batch_.asked.moves = read_inbox::reach::none;
   if (keys.size() > count_before) effects_.emplace_back(batch_.asked);
   return keys.size() > count_before;
@@ -308,6 +309,7 @@ void applier::on(inbox_read inbox) {
   add_stored(std::move(inbox.changes));
   auto received = std::exchange(batch_.input.changes, {});
   for (auto first = received.begin(); first != received.end();) {
+    // A change without the name of a transaction, such as a row of a load, is one by itself.
     const auto end = std::find_if(first + 1, received.end(), [&](const row_change& change) {
       return change.transaction.empty() || change.transaction != first->transaction;
     });
@@ -407,6 +409,8 @@ void applier::limit_received_deletes(std::span<row_change> transaction,
   };
   table_changes changes;
   for (const auto& change : transaction) {
+    // We cannot judge a part of a large transaction, or a table whose rows could not be
+    // counted. Such deletes get no consent, so `limit_planned_deletes` judges them later.
     if (change.kind == row_kind::open_transaction
         || batch_.locked_tables.contains(change.key.table))
       return;
@@ -418,6 +422,7 @@ void applier::limit_received_deletes(std::span<row_change> transaction,
   const auto paused = tables_to_pause(changes, transaction.front().time_ms);
   for (auto& change : transaction) {
     if (change.action != change_action::remove || !is_counted(change)) continue;
+    // The delete that begins a rekey loses no row, so it never pauses by itself.
     if (paused.contains(change.key.table) && change.new_key.empty())
       change.status = inbox_status::paused;
     else
@@ -425,6 +430,8 @@ void applier::limit_received_deletes(std::span<row_change> transaction,
   }
   if (!paused.empty()) return batch_.transactions.hold(id);
   batch_.input.deletes.record(changes, transaction.front().time_ms);
+  // The sizes were counted before the batch. Its next transactions must see them as this one
+  // leaves them.
   for (auto& [table, size] : batch_.table_sizes)
     if (const auto change = changes.find(table); change != changes.end()) {
       size += change->second.added;
@@ -437,6 +444,9 @@ void applier::limit_received_deletes(std::span<row_change> transaction,
 void applier::fold(row_change later, std::optional<batch_order::transaction_id> id) {
   const auto [found, is_first] = batch_.tasks.try_emplace(later.key);
   auto& row = found->second;
+  // R6.9: the delete of an application's row notes its transaction, by which
+  // `takes_delete_back` recognises a REPLACE. A row of the inbox has that note already. Our own
+  // deletes are applied already, and the delete that begins a rekey loses no row.
   if (later.action == change_action::remove && later.number == 0
       && later.kind == row_kind::local && !later.is_own && later.new_key.empty())
     later.deleted_by = later.whole_transaction();
@@ -527,6 +537,9 @@ void applier::follow_move(task& row, const row_change& later) {
   }
 }
 
+/// Finds out which local row is meant by the chain's row that leaves this key. It is the local
+/// row under this key, unless that has gone before. Then it is the one that has moved here, if
+/// there is one.
 void applier::follow_departure(row_change& change, const row_key& new_key) {
   const bool is_local_row =
       change.origin.empty() && !change.has_left && !change.was_erased && !change.was_deleted;
@@ -568,6 +581,7 @@ void applier::follow_removal(task& row, const row_change& later) {
 void applier::follow_insert(task& row, const row_change& later) {
   auto& change = row.change;
   const auto deleted = std::exchange(row.last_deleted, std::nullopt);
+  // A REPLACE leaves the same row, so what we knew of it before the delete holds again.
   if (deleted && deleted->transaction == later.whole_transaction()) {
     change.origin = deleted->origin;
     change.was_deleted = deleted->was_deleted;
@@ -696,6 +710,7 @@ void applier::on(rows_locked answer) {
   for (const auto& [number, key] : answer.inbox)
     if (std::ranges::count(batch_.tasks.at(key).stored, number, &row_change::number) == 0)
       answer.rows.at(key).state = local_row::presence::locked;
+  // `merge` keeps the new answer for a key, and adds the rows of the earlier attempts.
   answer.rows.merge(batch_.local);
   batch_.local = std::move(answer.rows);
   if (has_locked) {
@@ -704,6 +719,7 @@ void applier::on(rows_locked answer) {
   }
   plan_all();
 
+  // The rows are written in the order of their last changes, and not of their keys.
   std::map<std::size_t, row_write*> ordered;
   for (auto& [key, row] : batch_.tasks)
     if (row.write) ordered.emplace(row.order, &*row.write);
@@ -742,6 +758,8 @@ void applier::plan_all() {
     TALLYMESH_INVARIANT((row.write->action == row_write::kind::insert)
                         == (found != local_row::presence::present));
   }
+  // The database transaction now ends with a commit or a rollback, and its locks with it. So a
+  // further attempt must lock and read all rows again.
   batch_.local.clear();
 }
 
@@ -784,12 +802,14 @@ void applier::plan(task& row, const local_row& local) {
                 "several rows of the database have this key; leave one of them");
   row.has_unsent = has_unsent && is_erasure;
   if (change.is_delete()) {
-    // R4.9: nothing explains why the row is missing, so it may have got another key here.
+    // R4.9: the chain had the row until this erasure, and no unsent or waiting change explains
+    // why the table lacks it. So it may have got another key here.
     row.differs =
         row.differs
         || (is_erasure && local.state == local_row::presence::absent && !has_unsent
             && change.erases_live_row && row.transactions.empty() && row.stored.empty());
     if (local.state != local_row::presence::present) return;
+    // An erased row that is held cannot be deleted (`is_cleared`), so it only loses its values.
     const auto erasure_action = row.held ? clear : erase;
     row.write = {change.key, is_erasure ? erasure_action : remove};
     row.write->cascades = change.confirmed == consent::cascade;
@@ -852,6 +872,8 @@ std::optional<value_map> applier::with_unsent(const task& row, const local_row& 
         content = std::move(*sum);
       } else if (changed.contains(name) || is_overwritten) {
         const auto* sent = find(update.after->values, name);
+        // If the chain has changed this field too, and not to the value that the update
+        // expects, the two are in conflict. The row then waits until that is decided.
         if (is_changed_on_chain(name) && !has_value(update.before->values, name, content))
           return std::nullopt;
         if (sent != nullptr) content = *sent;
@@ -957,6 +979,7 @@ void applier::plan_missing(task& row, const local_row& local) {
   const bool repairs = row.change.action == change_action::repair;
   const bool withdraws = row.change.action == change_action::withdraw;
   if (withdraws) {
+    // A person has asked for this discard (R1.4), so the delete limiter does not count the row.
     if (row.change.confirmed == consent::none) row.change.confirmed = consent::many;
     row.change.origin = {}; // R4.1: the row that has left for this key needs a copy
   }
@@ -995,6 +1018,8 @@ table_changes applier::uncounted_changes() const {
     if (is_unconfirmed_delete(row)) ++changes[key.table].removed;
     if (row.write && row.write->action == row_write::kind::insert) ++changes[key.table].added;
   }
+  // The inserts matter only where they make up for these deletes. A page keeps them all,
+  // because the deletes of their table can be in another page.
   if (!batch_.input.is_page)
     std::erase_if(changes, [](const auto& table) { return table.second.removed == 0; });
   return changes;
@@ -1048,6 +1073,8 @@ void applier::on(rows_written answer) {
 /// Holds a row whose write the database has refused. If the row was held already, the write was
 /// only to remove its erased values.
 void applier::reject(task& row, violation failure) {
+  // This is the delete of an erased row of a mirror, which must not be planned again. If the
+  // row has a cause of its own already, that stays its status.
   if (row.held && row.write && row.write->action != row_write::kind::clear) {
     row.rejects_removal = true;
     if (row.held != inbox_status::waiting && row.held != inbox_status::behind) return;
@@ -1097,6 +1124,9 @@ bool applier::hold_dependents() {
         row.held && former != batch_.tasks.end() && former->second.change.has_left
         && former->second.is_erased() && !former->second.held)
       hold(former->second, inbox_status::behind);
+  // A held row holds its first transaction, and the later ones follow because they share the
+  // row. An erasure holds none, because it is no member of a transaction (R4.2). That does not
+  // apply if the local row has left this key: its move must wait as a whole.
   for (const auto& [key, row] : batch_.tasks)
     if (row.held && !row.transactions.empty()
         && (row.change.action != change_action::erase || row.change.has_left))
@@ -1149,6 +1179,8 @@ void applier::store_held(task& row, commit& done) {
     change.problem = std::move(row.of_last_step->problem);
     change.is_beyond_retry = row.of_last_step->cause == violation::kind::beyond_retry;
   }
+  // The values are dropped below, so an upsert becomes a request to fetch them. A row of a
+  // mirror always does, because the fetch also shows whether it is gone.
   if (change.kind == row_kind::mirrored) {
     change.action = change_action::refresh;
     change.was_erased = keeps_erased_row;
@@ -1157,6 +1189,7 @@ void applier::store_held(task& row, commit& done) {
              || change.action == change_action::refresh) {
     change.action = row.catches_up ? change_action::catch_up : change_action::refresh;
   }
+  // Rows that refer to this one must wait for it only while the table lacks it (R7.2).
   if (!is_missing(change)) change.identities.clear();
 
   const bool is_member =
@@ -1166,6 +1199,8 @@ void applier::store_held(task& row, commit& done) {
         is_member
             ? batch_.transactions.group_of(row.transactions[row.held ? 0 : row.applied_steps])
             : "";
+  // The stored digest covers the fields that were waiting already. We add only the new ones,
+  // because the local row should still have the oldest value of each field.
   auto new_fields = change.fields;
   change.replaced = 0;
   change.weight = weight_of(change.values);

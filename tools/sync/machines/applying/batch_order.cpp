@@ -57,6 +57,7 @@ void batch_order::hold_later_ones() {
 
 bool batch_order::hold_tied_ones() {
   bool has_held = false;
+  // Backwards, so that one pass follows a whole sequence of ties.
   for (auto id = transactions_.size(); id-- > 0;)
     for (const auto earlier : transactions_[id].tied)
       if (waits(id) && !waits(earlier)) {

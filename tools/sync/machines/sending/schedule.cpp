@@ -160,6 +160,7 @@ class scheduler {
 public:
   scheduler(const std::vector<unit>& units, obstacles earlier)
       : units_(units), earlier_(std::move(earlier)), graph_(units) {
+    // Descending, because `is_blocked` takes the lowest numbers from the back.
     std::ranges::sort(earlier_.held, std::greater(), &held_change::number);
   }
 
@@ -167,6 +168,7 @@ public:
     for (std::size_t i = 0; i < units_.size(); ++i)
       decide(i);
     TALLYMESH_INVARIANT(out_indexes_.size() == units_.size());
+    // Transactions were merged in the order of their commits, but the entries of a unit ascend.
     for (auto& [entries, when] : out_)
       if (when == turn::merged) std::ranges::sort(entries, {}, &entry::number);
     return std::move(out_);
@@ -201,6 +203,7 @@ private:
       hot.is_closed = hot.is_closed || (is_ordered && hot.out_index);
       return put(entries, turn::now);
     }
+    // An insert frees no unique value and ends no reference, so it defers no ordered unit.
     const auto frees_nothing = [](const entry* change) { return change->is_new_row(); };
     has_deferred_ =
         has_deferred_ || (!is_frozen && !std::ranges::all_of(entries, frees_nothing));

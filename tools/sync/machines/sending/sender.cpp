@@ -76,6 +76,7 @@ bool loads_new_row(const unit& entries, std::span<const store_effect> effects) {
          && effects.size() == 1 && effects.front() == store_effect::created;
 }
 
+/// The first entry that changes the row under `key`. The unit must have one.
 entry* first_of_row(const unit& entries, const row_key& key) {
   return *std::ranges::find_if(
       entries, [&](const entry* other) { return other->key == key || other->old_key == key; });
@@ -88,6 +89,8 @@ entry* first_of_row(const unit& entries, const row_key& key) {
 /// `was_found`: by the dry run. The store then only adds to the row's counters, so the row must
 /// not be deleted meanwhile either.
 void guard_against_erasure(const unit& entries, entry& change, bool was_found) {
+  // The condition is about the row before the transaction, so it fits only its first change. An
+  // insert or a new key brings another row, which may take the key of an erased one.
   if (first_of_row(entries, change.key) != &change || change.action == entry_action::insert
       || !change.old_key.empty() || change.steps.size() != 1)
     return;
@@ -201,6 +204,8 @@ void row_balance::add(const entry& change, std::uint64_t count) {
   if (change.is_judged || change.key.empty() || (change.table && change.table->is_cleaned))
     return;
   if (change.action == entry_action::insert) tables[change.key.table].added += count;
+  // A delete with a decision is not counted. Either it pauses anyway (`must_pause`), or
+  // somebody has decided about it already.
   if (!change.is_delete() || change.decision != decision::none) return;
   tables[change.key.table].removed += count;
   if (change.action == entry_action::truncate) truncated.insert(change.key.table);
@@ -222,6 +227,8 @@ void sender::on(round_started) {
 /// round. It asks for another window instead if this one is of no use.
 void sender::on(window_read window) {
   TALLYMESH_INVARIANT(round_.now == phase::reading);
+  // The entries of the initial load go before all changes. Once none is left, the sender reads
+  // only pending ones.
   if (window.entries.empty() && is_loading()) {
     selected_ = entry_status::pending;
     return on(round_started{});
@@ -258,6 +265,7 @@ void sender::on(window_read window) {
     return;
   }
   if (round_.entries.empty()) return finish();
+  // A transaction must be split first. `finish` stores that, and the next round reads again.
   if (!units) {
     round_.end.has_progress = true;
     window_ = options_.max_window;
@@ -280,6 +288,8 @@ void sender::on(window_read window) {
   choose(*units, std::move(window.held));
 
   inspect_chain questions;
+  // `taken` counts the entries that this round deals with: those that have got a new status,
+  // and those that are to be sent.
   auto taken = round_.unsaved.updates.size();
   // The delete limiter has also counted transactions whose turn comes in a later round, and
   // must not count them again then. An update marks an entry as judged, so each of them gets
@@ -419,10 +429,12 @@ bool sender::must_pause(row_balance balance, std::uint64_t time_ms, window_read&
 /// counted.
 std::vector<unit> sender::limit_deletes(std::vector<unit>& units, window_read& window) {
   std::vector<row_balance> balances(units.size());
+  // `empty_tables` are empty now, so only the last unit that changes such a table can have
+  // emptied it. We go backwards, and take the table out of the set at that unit.
   for (auto i = units.size(); i-- > 0;) {
     for (const auto* change : units[i])
       if (change->operation.empty()) balances[i].add(*change);
-    for (auto& [name, change] : balances[i].tables) // only the last unit has emptied it
+    for (auto& [name, change] : balances[i].tables)
       change.leaves_empty = window.empty_tables.erase(name) > 0;
   }
   std::vector<unit> passing, counted;
@@ -459,6 +471,8 @@ void sender::judge_split(std::vector<unit>& units, window_read& window) {
     units.erase(parts);
     return;
   }
+  // The delete limiter has now counted the whole transaction. The new stage is stored with it,
+  // so that later windows do not count it again.
   if (whole.stage != split_stage::started) {
     round_.unsaved.deletes = window.deletes;
     round_.unsaved.stage = whole.is_blocked ? split_stage::judged : split_stage::started;
@@ -549,6 +563,8 @@ void sender::prepare(const chain_inspected& chain) {
         continue;
       }
       const bool is_held = round_.held_loads.contains(entries.front());
+      // If the chain has a held row of a load already, that entry ends without a decision. The
+      // entries that have waited behind it must then be released here.
       if (settles_by_dry_run(entries, own_effects, chain.height)) {
         round_.unsaved.releases_waiting |= is_held;
         continue;
@@ -569,6 +585,7 @@ void sender::prepare(const chain_inspected& chain) {
       record({entries, entry_status::done, "no_change"});
       continue;
     }
+    // The status stays. This update only stores the id and the steps (E1).
     if (!operation.is_resent) record({entries, selected_});
     may_merge.push_back(is_new_load && !unmerged_.contains(entries.front()->number));
     round_.outgoing.push_back(std::move(operation));
@@ -582,6 +599,7 @@ void sender::prepare(const chain_inspected& chain) {
       TALLYMESH_INVARIANT(change->operation == id);
   }
   flush(); // E1: id and steps are durable before they are sent
+  // Nothing is to be sent, but the dry runs can have left failures that need an explanation.
   if (round_.outgoing.empty()) return on(receipts_received{});
   round_.now = phase::sending;
   effects_.emplace_back(submit{round_.outgoing});
@@ -641,12 +659,16 @@ bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effec
     if (result == retired) // R4.2: it may also be erased, so its values are not sent
       return fail({entries, entry_status::refused, "retired",
                    "the row is older than the table keeps its rows", height, change});
+    // A row of a load must not bring back a deleted row, or replace the chain's row unless
+    // `on_conflict` says so. These checks no longer apply once a person has decided to send it.
     const bool loads = change->action == entry_action::load
                        && change->decision != decision::overwrite && !change->seen;
     if (loads && result == unchanged) {
       record({entries, entry_status::done, "no_change", {}, height});
       return true;
     }
+    // The application's new row may take the key of an erased one. A reversal inserts an old
+    // row again, so it may not.
     const bool creates_row = change->adds_row() && !change->is_reversal;
     const char* why = nullptr;
     if ((result == unerased && !creates_row) || (loads && result == undeleted)) // R4.2
@@ -763,6 +785,7 @@ void sender::explain(outcome failure, const std::map<row_key, chain_row>& on_cha
     if (row.state == chain_row::presence::present) failure.on_chain = row.values;
     if (is_conflict && has_outdated_dry_run(*change, row)) return send_again(failure.entries);
     if ((is_conflict && failure.entries.size() > 1) || !is_harmless(*change, row)) continue;
+    // The change is needless, so it is done. The rest of its transaction goes again without it.
     std::erase(failure.entries, change);
     send_again(failure.entries);
     return record({{change}, entry_status::done, "no_change", {}, failure.height});
@@ -825,6 +848,7 @@ void sender::record(const outcome& decided) {
       update.reason = "transaction";
       update.detail = "see entry " + std::to_string(decided.cause->number);
     }
+    // The rest is only for entries that leave the queue.
     if (decided.status == selected_) continue;
     ++finished_;
     unmerged_.erase(change->number);
@@ -850,6 +874,8 @@ void sender::give_up(const entry& change) {
     return;
   const auto fields = changed_fields(change);
   const bool is_erased = round_.erased.contains(&change);
+  // The applier writes requests with the same name together, so local readers see the
+  // transaction taken back as a whole. With an empty name, each row goes by itself.
   const auto name = change.is_given_up() && options_.is_atomic && !change.transaction.empty()
                         ? "discarded " + change.transaction
                         : "";

@@ -13,12 +13,15 @@ void screen_change(logged_change& change, watched_row& row, bool is_replace) {
     return;
   }
   row.has_values = row.is_shown_by(*values);
+  // Any other insert can be a new row or the erased one, and the log cannot tell which.
   const bool is_in_doubt = change.is_insert && !is_replace;
   if (change.treatment == treatment::skip) return;
   if (row.fields.empty() && is_replace) { // as an update, it is held as the erased row itself
     change.is_insert = false;
     change.request.expect = "not_erased";
   }
+  // The change is set apart if the whole row is erased, or if a row in doubt has values in the
+  // erased fields. A row that is surely the anonymised one goes on without these fields.
   if (row.fields.empty() || (is_in_doubt && row.has_values))
     change.erased = {row.erased_key};
   else if (!is_in_doubt)
@@ -68,6 +71,7 @@ void erasure_watch::screen(std::span<logged_change> changes) {
       if (row.has_values || had_values) news_[row.order] = row.has_values;
     }
     if (first != end && change.is_delete()) deleted.insert(change.key);
+    // The watch follows the row to its new key. Several orders can concern one row.
     while (moves && rows_.contains(change.old_key))
       rows_.emplace(change.key, std::move(rows_.extract(change.old_key).mapped()));
   }

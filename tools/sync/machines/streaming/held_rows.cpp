@@ -24,6 +24,8 @@ void set_status(held_row& row, entry_status status, std::string reason = {},
 /// R6.9: the row that the transaction has deleted under the key of this store. Null if none.
 const row_version* replaced_by(const logged_change& change, const held_row* row,
                                const holder::context& transaction) {
+  // All numbers come from one counter. So a change with a higher number than the transaction's
+  // first one is of this transaction.
   const bool is_replace = row != nullptr && row->deleted && !transaction.is_repair
                           && transaction.first != 0 && row->last_change > transaction.first
                           && !change.is_delete() && change.old_key.empty();
@@ -149,6 +151,8 @@ void holder::hold(context& transaction, std::span<const logged_change> changes) 
   known_groups_.insert(transaction.group);
   order_.hold(transaction.group, {});
   for (const auto& change : changes) {
+    // The source has joined several transactions into one. A delete and an insert count as a
+    // REPLACE only within the same real one, so `first` begins anew. The group stays.
     if (change.begins_another) transaction.first = ++last_number_;
     const bool is_sent =
         change.number < transaction.sent || change.treatment == treatment::skip;
@@ -164,6 +168,7 @@ void holder::hold(context& transaction, std::span<const logged_change> changes) 
       enter(key, transaction.group);
     if (!is_sent) fold(transaction, change, transaction.group);
   }
+  // The transaction can have joined other groups, and the lowest number names them all.
   transaction.group = order_.group_of(transaction.group);
 }
 
@@ -230,6 +235,8 @@ row_version holder::take_row(const context& transaction, const logged_change& ch
                                && std::ranges::none_of(versions, is_older));
   if (is_original) {
     if (change.is_erased()) return {};
+    // The chain's row can leave a key only once. After that, the change is of a row that the
+    // chain lacks.
     const bool had_left = std::exchange(row.has_left, true);
     return {.origin = had_left ? row_key() : change.former_key()};
   }
@@ -247,6 +254,8 @@ row_version holder::take_row(const context& transaction, const logged_change& ch
 void holder::fold(context& transaction, const logged_change& change, std::uint64_t group) {
   const auto touch = [&](const row_key& key) -> held_row& {
     auto& row = enter(key, group);
+    // Two rows share a key only within a transaction (R6.5). Of an earlier transaction, only
+    // the last version is left.
     if (row.last_change < transaction.first && row.versions.size() > 1)
       row.versions.erase(row.versions.begin(), std::prev(row.versions.end()));
     row.last_change = ++last_number_;
@@ -259,6 +268,8 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
   if (const auto* found = replaced_by(change, find_row(change.key), transaction))
     replaced = *found;
   auto& row = touch(change.key);
+  // These keys name no single row, so there is no row to follow. The version of a TRUNCATE only
+  // marks its place among the changes.
   if (is_provided(change.key) || change.key.hex.empty()) {
     if (change.request.action == entry_action::truncate) row.versions = {{last_number_}};
     if (change.problem || change.treatment == treatment::give_up)
@@ -269,6 +280,8 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
   auto& former = change.old_key.empty() ? row : touch(change.old_key);
   const bool was_discarded = former.is_erased() && former.status == entry_status::discarded;
   const bool is_to_discard = former.is_erased() && former.decision == decision::discard;
+  // An insert without a condition may take the key of an erased row. One that is read again has
+  // the condition "not_erased" (L7). For all other changes, `version` is replaced below.
   row_version version{.is_inserted = change.request.expect.is_null()};
   // The log shows a row that moves to another partition as a delete and an insert.
   const bool changes_partition =
@@ -282,9 +295,11 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
     version = take_row(transaction, change, former);
   }
   if (!version.is_erased()) version.erased = change.erased;
+  // Only the first move sets this, because `origin` is the key from before that move.
   if (!version.moved_since && !change.is_delete() && !version.origin.empty()
       && version.origin != change.key)
     version.moved_since = change.moved_since;
+  // The row has left its old key, so a refusal or a pause there is no longer a cause.
   if (&former != &row && former.versions.empty()) set_status(former, entry_status::waiting);
   if (change.is_delete()) judge_row(row, change, transaction);
   // A row leaves a key that it has only got in held changes, so the chain should have nothing

@@ -27,6 +27,7 @@ std::optional<log_position> log_position::from_text(const std::string& text) {
   parsed.lsn = pgoutput::lsn_in(lsn);
   parsed.last_commit.lsn = pgoutput::lsn_in(commit_lsn);
   parsed.snapshot_lsn = pgoutput::lsn_in(snapshot_lsn);
+  // The parsing above ignores errors, so we accept only a text that we would write ourselves.
   return parsed.to_text() == text ? std::optional(parsed) : std::nullopt;
 }
 
@@ -41,8 +42,10 @@ log_verdict judge_log(const log_position& on_chain, const log_facts& here) {
     common_end = here.current_lsn;
   else if (left_at != here.history.end())
     common_end = left_at->second;
+  // `last_commit.lsn` is where that record begins, so the log must go beyond it.
   if (common_end <= on_chain.last_commit.lsn || common_end < on_chain.snapshot_lsn)
     return log_verdict::is_older;
+  // L2: the slot must not have skipped anything that the chain lacks.
   const bool continues = here.slot_lsn && *here.slot_lsn <= on_chain.lsn
                          && on_chain.lsn <= common_end
                          && on_chain.source.publications == here.identity.publications;
@@ -80,6 +83,8 @@ result<log_cursor::change_state> log_cursor::count_change() {
   ++counted_;
   const bool is_on_chain =
       std::pair(reading_.lsn, counted_) <= std::pair(position_.lsn, position_.changes);
+  // L3: the chain has no transaction after its last commit, and that commit must come before
+  // any later one. Another transaction in either place shows that this is another log.
   if ((is_on_chain || awaits_last_commit_) && reading_.lsn >= last.lsn && reading_ != last)
     return diverged();
   if (!is_on_chain) return change_state::unsent;
@@ -89,6 +94,8 @@ result<log_cursor::change_state> log_cursor::count_change() {
 bool log_cursor::commit(std::uint64_t end_lsn) {
   const auto ended = std::exchange(reading_, {});
   passed_lsn_ = std::max(passed_lsn_, end_lsn);
+  // A transaction without changes for us is not worth an operation; `catch_up` passes it later.
+  // A repeated one must not move the position back.
   if (counted_ == 0 || ended.lsn < position_.lsn) return false;
   position_ = {position_.source, end_lsn, 0, ended, position_.snapshot_lsn, position_.columns};
   return true;

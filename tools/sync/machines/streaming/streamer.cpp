@@ -105,6 +105,7 @@ void streamer::add_segment(transaction segment, const summary& all) {
 
 bool streamer::has_enough(std::size_t rounds) const {
   const auto operations = rounds * options_.max_operations;
+  // Transactions without changes count too, or they could fill the queue without a limit.
   return std::max(queued_changes_, queue_.size()) >= operations * options_.max_changes
          || queued_bytes_ >= operations * options_.max_bytes;
 }
@@ -183,7 +184,10 @@ private:
     const bool completes =
         sent_ + count == next.changes.size() && next.size != transaction::extent::segment;
     const bool is_part = !completes || !open_id_.empty() || !next.open_ids.empty();
+    // The operation has transactions already, so this one joins only if it fits as a whole.
     if (extent_.transactions > 0 && (is_part || !fits(next))) return false;
+    // A transaction is judged once in a round, before its first unsent change. The owner has
+    // judged one that comes in segments.
     if (next.size == transaction::extent::whole && sent_ == next.sent && holds_whole(next))
       return true;
     send(next, count);
@@ -224,14 +228,17 @@ private:
     const bool has_begun = !open_id_.empty();
     const bool waits =
         whole.all.has_cause || (!whole.is_repair() && held_.blocks(whole.changes));
+    // A repair replaces its whole group, so it holds all its changes again, also the sent ones.
     holder::context context{.is_repair = whole.is_repair(),
                             .sent = whole.is_repair() ? 0 : sent_};
+    // The delete limiter judges a waiting transaction of the log only later, in its repair.
     if (!has_begun && (!waits || whole.is_repair()))
       context.paused_tables = paused_by(deletes_, whole.all.tables, owner_.options_.max_deletes,
                                         whole.time_ms, empty_tables_);
     if (!waits && context.paused_tables.empty()) return false;
     held_.hold(context, whole.changes);
     held_.end(context, whole, std::exchange(open_id_, {}));
+    // The position passes a held transaction too.
     for (const auto& change : std::span(whole.changes).subspan(sent_))
       advance(operation_.reached, change.reached);
     leave(whole);
@@ -344,6 +351,7 @@ result<void> streamer::judge(const extent& failed, const sending::receipt& recei
                              round_outcome& out) {
   // To plan anew while the operation can still be executed would lose track of the position.
   TALLYMESH_INVARIANT(receipt.result != outcome::unknown);
+  // The first step is the one that moves the position.
   if (receipt.step == 1 && receipt.result == outcome::conflict)
     return make_error(errc::expired, "another operation has moved the position in the log");
   const auto& rows = failed.rows;
@@ -364,6 +372,7 @@ result<void> streamer::judge(const extent& failed, const sending::receipt& recei
   }
   const auto [refused, index] = rows[names_row ? receipt.step - first_row_step : 0];
   auto& cause = refused->changes[index];
+  // The condition has failed, so the chain has erased this row.
   if (receipt.result == outcome::conflict && cause.request.expect == value("not_erased")) {
     cause.erased = {cause.key};
     return {};
@@ -384,6 +393,8 @@ result<void> streamer::judge(const extent& failed, const sending::receipt& recei
     postpone(*refused, index);
     return {};
   }
+  // The chain may lack this row, or another one that it needs. A repair sends whole rows as
+  // they are by then, so it may succeed. If the repair is refused too, the row becomes a cause.
   const bool lacks_row = receipt.result == outcome::conflict
                          || receipt.result == outcome::not_found
                          || (receipt.reason == "missing_field" && !cause.old_key.empty());

@@ -34,10 +34,12 @@ result<void> log_backlog::read(chain_view& chain, std::uint64_t height,
   if (!position || !slot.lsn || *slot.lsn > position->lsn
       || position->source.publications != plan_.log.version)
     return gap_in_log();
+  // An asynchronous commit can be decoded only once it is on disk. We call this only for that.
   TALLYMESH_CHECK(flush_log(local_));
   change_reader reader(plan_);
   pgoutput::begin transaction;
   std::uint64_t counted = 0;
+  // It must count exactly as `log_cursor` does, so also the changes of tables that we ignore.
   const auto count_and_check_unsent = [&] {
     if (reader.is_applied()) return false;
     ++counted;
@@ -119,6 +121,8 @@ public:
 
   result<void> take_unsent(row_counts& rows, std::uint64_t height) override {
     return each_unsent(height, [&](const log_backlog::unsent_change& logged) {
+      // A row that was committed after the snapshot is not among `rows`, and an equal one must
+      // not be taken out in its place.
       if (snapshot_.sees(logged.transaction.xid))
         rows.take(*logged.change->request.arguments.as<value_map>());
     });

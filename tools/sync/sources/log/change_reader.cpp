@@ -48,6 +48,9 @@ void change_reader::learn(const pgoutput::relation& described) {
     // Rows without a key cannot be repaired, so they go without a column that the log lacks.
     const bool is_needed = !shared.column.name.empty() && !binding->rules.is_keyless;
     if (is_needed && index == SIZE_MAX) return;
+    // We cannot tell which row an update or a delete means if the replica identity lacks a
+    // column of the key. The exception is an owner's column with a single value, which `read`
+    // assumes.
     if (is_needed && shared.column.is_key && !described.is_in_identity[index]) {
       if (&shared != binding->constant_owner() || binding->rules.key.size() == 1) return;
       layout.lacks_owner = true;
@@ -102,6 +105,8 @@ std::optional<logged_change> change_reader::read(const pgoutput::change& change)
   const auto image_of = [&, &indexes = columns](bool is_old) {
     return binding.read_columns([&](std::size_t field) -> table_binding::column_text {
       const auto index = indexes[field];
+      // Of an old row we need only the key. With a deferred key, all its values are needed for
+      // `old_image` (R6.5).
       if (index == SIZE_MAX
           || (is_old && !binding.fields[field].column.is_key
               && !binding.rules.has_deferred_key))
@@ -109,6 +114,7 @@ std::optional<logged_change> change_reader::read(const pgoutput::change& change)
       if (is_old && &binding.fields[field] == assumed)
         return std::optional<std::string_view>(binding.own_values.front());
       auto content = (is_old ? old_row : new_row)[index];
+      // The new row lacks a long value that has not changed, but the old row can have it.
       if (content.type == unchanged && !old_row.empty() && old_row[index].type == text)
         content = old_row[index];
       if (content.type == unchanged) return std::nullopt;

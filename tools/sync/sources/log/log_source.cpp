@@ -42,6 +42,8 @@ public:
 
   result<std::size_t> open(const start& known_start) override {
     TALLYMESH_TRY(const auto examined_log, examine_log(file_, plan_, local_, chain_));
+    // The caller has read the position earlier. An operation of the last process can have been
+    // executed since then.
     const auto expected = known_start.on_chain.find(streaming::main_stream);
     if ((examined_log.position ? examined_log.position->to_text() : "")
         != (expected == known_start.on_chain.end() ? "" : expected->second))
@@ -61,6 +63,8 @@ public:
               table_events::columns_doubted{
                   "the state is new, and the chain has last got other columns"}));
       for (const auto& [oid, name] : plan_.log.tables) { // L2, L6
+        // The chain has a position, so the table needs a repair, and no initial load. But a new
+        // state has it as not loaded, and `repair_needed` applies only to a loaded table.
         if (examined_log.position && (!state.has_read_log || known_start.has_lost_rows))
           TALLYMESH_CHECK(local_.change_table(name, table_events::load_finished{}));
         if (!has_slot_ || !state.has_read_log || known_start.has_lost_rows)
@@ -69,6 +73,7 @@ public:
       return local_.set_state({{state_key::has_read_log, "yes"}});
     };
     TALLYMESH_CHECK(local_.ours().transaction(note_start));
+    // This error leads to a new plan, which blocks the tables whose columns are in doubt.
     if (has_other_columns) return make_error(errc::expired, "columns have changed");
     start_of_stream_ = examined_log.position.value_or(log_position());
     auto position = start_of_stream_;
@@ -77,6 +82,7 @@ public:
     chain_lsn_ = has_slot_ ? position.lsn : 0;
     cursor_.emplace(std::move(position), examined_log.slot_lsn.value_or(0));
     TALLYMESH_CHECK(maintain());
+    // A log of PostgreSQL has only the main stream.
     return 1;
   }
 
@@ -104,6 +110,7 @@ public:
         && std::chrono::steady_clock::now() > snapshot_->requested + 5s)
       end.delay = wait;
     if (sink.is_full() || has_reached_snapshot()) return end;
+    // The new slot begins at its snapshot, so there is nothing to read before the repair.
     if (!has_slot_) {
       cursor_->jump_to_snapshot(snapshot_->lsn);
       snapshot_->is_reached = end.has_progress = true;
@@ -111,12 +118,14 @@ public:
       return end;
     }
     if (!link_) TALLYMESH_CHECK(start_stream());
+    // A conflict comes from the cursor: this is not the log that the chain was fed from (L3).
     if (const auto done = read_messages(sink, end.has_progress); !done)
       return done.error().code == errc::conflict
                  ? note_older_log(file_, local_, start_of_stream_)
                  : done.error();
     if (!sink.is_drained()) return end;
     if (!is_behind_) behind_since_ms_ = 0;
+    // L8: the bytes of log that had nothing for us, and that the server keeps until we move on.
     const auto idle = cursor_->passed_lsn() - std::min(cursor_->passed_lsn(), chain_lsn_);
     const bool is_due = idle >= max_idle_bytes
                         || (idle >= idle_bytes && steady::now() >= last_move_ + idle_interval);
@@ -147,6 +156,8 @@ public:
       chain_lsn_ = log_position::from_text(found->second).value().lsn;
       last_move_ = now;
     }
+    // The stream may have no further transaction. Then only a keepalive shows that it has
+    // passed the position of the snapshot.
     const bool wants_keepalive = snapshot_ && snapshot_->rows && !snapshot_->is_reached;
     const bool confirms = chain_lsn_ > confirmed_lsn_ && now >= last_report_ + 100ms;
     if (!link_ || (!confirms && !wants_keepalive && !must_report_ && now < last_report_ + 5s))
@@ -259,6 +270,7 @@ private:
       if (!has_slot_)
         TALLYMESH_CHECK(local_.execute(
             "drop_slot", {{"slot", sql.text(plan_.log.slot)}, {"condition", "true"}}));
+      // A temporary slot needs a name of its own. The last eight digits of an id are random.
       const auto name = has_slot_ ? plan_.log.slot + "_" + client::new_operation_id().substr(24)
                                   : plan_.log.slot;
       TALLYMESH_CHECK(link->begin_command(
@@ -282,6 +294,7 @@ private:
       return {};
     }
     TALLYMESH_TRY(snapshot_->rows, log_snapshot::import(file_, plan_, slot->at(2)));
+    // The exporting session had to last until the import. Its end also drops a temporary slot.
     snapshot_->link.reset();
     return {};
   }
@@ -328,6 +341,8 @@ private:
     for (int count = 0; !has_reached_snapshot() && !sink.is_full(); ++count) {
       has_more = count == max_messages;
       if (has_more) return {};
+      // The gaps are a transaction of their own. So they must not come inside another one, or
+      // before the rest of one whose first parts are on the chain.
       if (!with_gaps_.empty() && !cursor_->is_in_transaction()
           && cursor_->position().changes == 0)
         TALLYMESH_CHECK(yield_gaps(sink, {}));
@@ -336,6 +351,7 @@ private:
         is_behind_ = false;
         return {};
       }
+      // A message without content is a keepalive.
       TALLYMESH_TRY(const auto message, received->content.empty()
                                             ? pgoutput::message()
                                             : pgoutput::decode(received->content));
@@ -345,6 +361,10 @@ private:
         must_report_ |= received->wants_report;
         received_lsn_ = std::max(received_lsn_, received->server_lsn);
       }
+      // Find the position before which the server has sent all commits. A begin names its own
+      // commit, and a message between transactions has the server's position. A transaction
+      // that commits at `limit` or later is not in the snapshot, so it is left for after the
+      // repair.
       std::uint64_t lsn = 0;
       if (begun)
         lsn = begun->commit.lsn;
@@ -362,6 +382,8 @@ private:
   }
 
   result<void> take(std::monostate, transaction_sink&) { return {}; }
+  /// The log describes a table again after its definition has changed, so the plan may be
+  /// outdated.
   result<void> take(const pgoutput::relation& described, transaction_sink&) {
     changes_.learn(described);
     const auto* binding = changes_.binding_of(described.oid);

@@ -45,6 +45,7 @@ result<log_facts> read_facts(const settings& file, const plan& planned, local_da
                                number_in(system[1]), planned.log.version},
                   .current_lsn = pgoutput::lsn_in(system[2]),
                   .slot_lsn = slot.lsn};
+  // The first timeline has no history file.
   if (facts.identity.timeline == 1) return facts;
   TALLYMESH_TRY(const auto history,
                 run_command(*link, sql.fill("timeline_history",
@@ -102,8 +103,12 @@ result<log_start> examine_log(const settings& file, const plan& planned, local_d
   TALLYMESH_TRY(auto facts, read_facts(file, planned, local));
   log_start start{facts.identity};
   TALLYMESH_TRY(start.position, log_position_on_chain(chain, planned.log.slot));
+  // A person has promoted this database for exactly this position. So it starts without one, as
+  // if nothing had been sent.
   if (!start.position || start.position->to_text() == state.promoted_at) return start;
   if (start.position->to_text() == state.diverged_at) return older_log(file);
+  // The end of the log was read before the position, which a running process can have moved
+  // past it. The log would then seem to be older than the chain, so we read its end again.
   if (facts.identity.timeline == start.position->source.timeline) {
     TALLYMESH_TRY(const auto end, local.select("end_of_log"));
     facts.current_lsn = pgoutput::lsn_in(end.at(0)["lsn"]);
@@ -147,6 +152,7 @@ result<transaction_snapshot> transaction_snapshot::read(local_database& local) {
 }
 
 bool transaction_snapshot::sees(std::uint32_t xid) const {
+  // The log has only 32 bits of each id. These wrap around, so we compare their difference.
   return static_cast<std::int32_t>(xid - next_) < 0 && !running_.contains(xid);
 }
 

@@ -33,7 +33,8 @@ struct log_start {
   std::optional<log_position> position{};
   std::optional<std::uint64_t> slot_lsn{}; ///< none: there is a gap, or nothing was sent yet
 };
-/// L2, L3. Changes nothing. Errors: also bad_config, if a person must promote this database.
+/// L2, L3. It changes nothing, except by `note_older_log`. Errors: also bad_config, if a person
+/// must promote this database.
 result<log_start> examine_log(const settings& file, const plan& planned, local_database& local,
                               chain_view& chain);
 /// L3: stores that this log lacks what the chain has. The log of a restored server soon passes

@@ -69,6 +69,8 @@ result<std::unique_ptr<source>> open_outbox(const settings& file, const plan& pl
                                             local_database& local, chain_view& chain) {
   TALLYMESH_CHECK(local.run_all(local.sql().record_numbering()));
   TALLYMESH_CHECK(notice_restore(local, chain, planned, file.keep_days));
+  // The cause of a wait can have ended with the new plan, as when a table is no longer blocked.
+  // The next rounds hold those entries again that must still wait.
   TALLYMESH_CHECK(local.execute("release_waiting"));
   // This also creates the row of the last decision. Without it, the driver would take the
   // outbox for one in which nothing is stuck.

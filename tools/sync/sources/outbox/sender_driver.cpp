@@ -32,6 +32,7 @@ cell_row outbox_cells(const dialect& sql, const sending::entry_update& update) {
   const bool is_stuck =
       update.status == entry_status::paused || update.status == entry_status::waiting
       || update.status == entry_status::refused || update.status == entry_status::conflict;
+  // `find_held` reads the links only of stuck entries and of parts, so no others store them.
   const bool holds_others = change.is_split || is_stuck;
   // R4.6: `chain_row` also keeps the values that a person has seen and agreed to replace. They
   // must stay there until the entry has an outcome of its own. The reason "transaction" means
@@ -104,6 +105,7 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
   TALLYMESH_CHECK(complete_overwrites(window));
   TALLYMESH_CHECK(find_unfinished_groups(window, request.status));
   TALLYMESH_TRY(window.held, find_held(window.entries, window.split.has_value()));
+  // Parts that are to be discarded need no judgement of their transaction.
   if (window.split && !window.entries.front().is_given_up())
     TALLYMESH_CHECK(sum_up(*window.split));
   if (window.split && std::ranges::any_of(window.entries, &entry::is_keyless)) {
@@ -132,6 +134,7 @@ result<bool> sender_driver::purge_erased_values(const std::vector<entry>& entrie
   bool has_changed = false;
   for (auto& row : rows) {
     const auto* binding = plan_.of_local(row.local_table);
+    // The table is blocked, so we cannot read its entries now. They are not sent either (R2.9).
     if (binding == nullptr && plan_.blocked_table(row.local_table) != nullptr) continue;
     TALLYMESH_TRY(const auto where,
                   binding != nullptr ? orders.locate(row, *binding) : whereabouts::here);
@@ -141,6 +144,7 @@ result<bool> sender_driver::purge_erased_values(const std::vector<entry>& entrie
         && row.stage != erasure_stage::replaced)
       anonymised_[row.local_key].merge(present_names(*binding->declared, row.scope.fields));
   }
+  // If entries have changed, the round ends here, so the next one must still find these rows.
   if (!has_changed) refused_rows_.clear();
   return has_changed;
 }
@@ -150,6 +154,7 @@ result<void> sender_driver::read_entries(sending::window_read& window,
                                          const sending::read_window& request) {
   std::vector<outbox_row> rows;
   std::size_t size = 0;
+  // An operation is sent again with all its entries, so these are read whatever their size.
   const auto max_bytes = request.operation.empty() ? max_window_bytes : SIZE_MAX;
   TALLYMESH_CHECK(local_.each_row(
       "read_window",
@@ -163,6 +168,7 @@ result<void> sender_driver::read_entries(sending::window_read& window,
        {"status", constant(request.status)},
        {"count", request.max_entries}},
       [&](database::session::row values) {
+        // `each_row` cannot be stopped, so the remaining rows are dropped.
         if (size >= max_bytes) return;
         const auto& row = rows.emplace_back(outbox_row::from(local_.sql(), values));
         size += row.arguments.size() + row.expect.size() + row.request.size();
@@ -207,7 +213,9 @@ result<void> sender_driver::check_definitions(std::span<const outbox_row> rows) 
       suspected[binding] = "a partition with new rows has gone";
     if (is_by_name && image.find('"' + incomplete_mark + '"') != image.npos)
       suspected[binding] = "its triggers have missed a column";
-    // R3.1: PostgreSQL's triggers find their columns by id, so they need no check for that.
+    // R3.1: the table must still have the shape of the plan. Without ids of columns, we check
+    // each table that could expose a local column. We also check before we suspect a table,
+    // because an outdated plan can be the only cause.
     if (suspected.contains(binding)
         || (!has_column_ids && seen.insert(binding).second && binding->can_expose_columns()))
       checked.insert(binding);
@@ -264,10 +272,13 @@ result<void> sender_driver::read_turn(sending::window_read& window,
 /// or in a blocked table, and how many rows the tables gain and lose.
 result<void> sender_driver::sum_up(sending::split_transaction& whole) {
   if (whole.stage == sending::split_stage::started || whole.is_paused) return {};
+  // Without `last_decision_`, no entry is stuck, so there is nothing to wait behind.
   if (!whole.is_blocked && last_decision_) {
     TALLYMESH_TRY(whole.is_blocked, is_behind_held());
   }
   const bool is_queued = whole.stage == sending::split_stage::queued;
+  // The delete limiter counts the transaction only once. Afterwards, the parts matter only if
+  // they can be in a blocked table.
   if (!is_queued && plan_.blocked.empty()) return {};
   TALLYMESH_TRY(const auto kinds,
                 local_.select("balance_of_parts", {{"parts", splits_.is_part_of(*split_)}}));
@@ -338,6 +349,7 @@ result<void> sender_driver::find_unfinished_groups(sending::window_read& window,
                                                    entry_status status) {
   std::set<std::string> names;
   for (const auto& change : window.entries)
+    // Unsent parts are left out, because they are sent in pieces anyway.
     if (window.is_cut && !(change.is_split && change.operation.empty()))
       names.insert(change.operation.empty() ? change.transaction : change.operation);
   names.erase("");
@@ -354,6 +366,8 @@ result<void> sender_driver::find_unfinished_groups(sending::window_read& window,
   return {};
 }
 
+/// R4.3: fills `empty_tables`. It asks only about the tables from which the window, or its
+/// split transaction, deletes enough rows to pause for that.
 result<void> sender_driver::find_empty_tables(sending::window_read& window) {
   auto balance = window.split ? window.split->balance : sending::row_balance();
   for (const auto& change : window.entries)
@@ -369,6 +383,10 @@ result<void> sender_driver::find_empty_tables(sending::window_read& window) {
 }
 
 /// The held changes that share a row with these entries, or provide what they need.
+///
+/// `only_postponed`: the entries are parts of `split_`. `sum_up` has compared that transaction
+/// with the other held ones, so only its own postponed parts count here. Otherwise the sent
+/// parts of open transactions count as held too, because a discard can take them back (R2.8).
 result<std::vector<held_change>> sender_driver::find_held(const std::vector<entry>& entries,
                                                           bool only_postponed) {
   std::vector<held_change> held;
@@ -483,6 +501,7 @@ result<chain_row::origin> sender_driver::origin_of_counters(const row_key& key) 
   TALLYMESH_TRY(const auto* declared, chain_.table(key.table));
   auto history = unknown;
   std::uint64_t created_at = 0, count = 0;
+  // We go back from the newest change, until one is of this account or has created the row.
   TALLYMESH_CHECK(
       each_change(chain_.node, *declared, key, UINT64_MAX, [&](const api::row_change& change) {
         if (change.author == chain_.self.account)
@@ -498,6 +517,7 @@ result<chain_row::origin> sender_driver::origin_of_counters(const row_key& key) 
   // The height is read before the inbox. The applier puts a row into the inbox in the
   // transaction that moves its height, so in the other order we could miss both.
   TALLYMESH_TRY(const auto state, local_.state());
+  // The applier has not reached the block that has created the row, so our table never had it.
   if (created_at > state.local_height.value_or(0)) return only_others;
   TALLYMESH_TRY(
       const auto held,
@@ -527,6 +547,7 @@ result<chain_row> sender_driver::newest_row(const row_key& key,
   if (declared == nullptr) return chain_row();
   TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *declared, key));
   chain_row row{.state = last.state, .is_of_this_account = last.author == chain_.self.account};
+  // The history shows an erasure only a little after its order.
   if (last.state == chain_row::presence::deleted && being_erased.contains(key))
     row.state = chain_row::presence::erased;
   if (last.state != chain_row::presence::present) return row;
@@ -562,6 +583,8 @@ sender_driver::answer sender_driver::carry_out(const sending::submit& request) {
           "backup; see `tally history`, then discard or retry it"};
       continue;
     }
+    // An old entry that was never sent is safe. We note the time, so that its operation can be
+    // sent again if it gets no outcome.
     if (may_be_forgotten(operation, now_ms)) {
       if (operation.is_resent) {
         TALLYMESH_TRY(received.receipts[i], look_up(operation));
@@ -606,6 +629,7 @@ result<bool> sender_driver::has_lost_change(const entry& change, const row_key& 
   TALLYMESH_TRY(const auto* declared, chain_.table(key.table));
   std::map<std::string, std::uint64_t> operations; // with their heights
   const auto collect = [&](const api::row_change& past) {
+    // The changes come from the newest, so all further ones are older than the entry too.
     if (past.time_ms + max_clock_skew_ms < static_cast<std::int64_t>(change.created_ms))
       return false;
     if (past.author == chain_.self.account && created_ms_of(past.operation, instance_))
@@ -640,6 +664,8 @@ result<std::optional<api::result_line>> sender_driver::earlier_response(const un
   if (status)
     return std::visit([](auto& found) { return response(std::move(found)); }, *status);
   if (is_absent_or_forbidden(status.error())) return response();
+  // E5: the operation was in a block that the mesh has given up. The status request reports
+  // that as an error, and a submission as a refused line.
   if (status.error().reason != "given_up") return status.error();
   api::refused_line lost;
   lost.code = status.error().reason;
@@ -665,6 +691,7 @@ result<sending::receipt> sender_driver::receipt_in(api::result_line response,
     if (earlier) response = std::move(*earlier);
   }
   const auto receipt = sync::receipt_in(response);
+  // Our next requests, such as for the row of a conflict, must see the block of this receipt.
   if (receipt.height > 0) chain_.node.read_after(receipt.height);
   for (const auto* change : sent.entries)
     if (receipt.reason == "frozen" && !change->steps.empty())

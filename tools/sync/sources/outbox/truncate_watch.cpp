@@ -30,6 +30,8 @@ result<void> truncate_watch::see(std::span<const entry> entries) {
         || change.is_reversal)
       continue;
     auto& table = found->second;
+    // The witness was there after `witness.entry`. So a later insert of its key shows that it
+    // has gone meanwhile, perhaps by a TRUNCATE.
     const bool is_inserted_again =
         change.key.hex == table.witness.key && change.number > table.witness.entry;
     if (is_inserted_again) {
@@ -74,6 +76,7 @@ result<void> truncate_watch::check(watched_table& table) {
     if (!is_deleted || is_new)
       TALLYMESH_CHECK(local_.suspect(binding.settings.local, truncate_cause));
   }
+  // The new witness exists now, so only entries after the newest one can show that it has gone.
   TALLYMESH_TRY(const auto newest, key.empty() ? 0 : local_.number("newest_entry"));
   return choose(table, {key, newest});
 }

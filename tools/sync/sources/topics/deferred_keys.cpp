@@ -31,8 +31,10 @@ bool is_same_row(const table_binding& binding, const json::value& on_chain,
 
 bool deferred_keys::needs_chain(const table_binding& binding,
                                 const debezium::event& event) const {
+  // With a whole old row and the boundaries of the transaction, the streamer needs no help.
   if (event.is_before_whole && !event.transaction.empty()) return false;
   const auto key = key_left_by(binding, event);
+  // Only a key that a row has taken at the same commit time can have had two rows.
   return !key.empty() && event.position.time_ms == commit_ms_
          && taken_.contains(short_hash_of(key));
 }
@@ -40,6 +42,8 @@ bool deferred_keys::needs_chain(const table_binding& binding,
 result<bool> deferred_keys::follow(const table_binding& binding, const debezium::event& event,
                                    streaming::logged_change& change, bool is_replayed) {
   const bool has_boundaries = !event.transaction.empty();
+  // After a restart, `taken_` lacks the keys of the transaction that was interrupted. So each
+  // key that is left at its commit time is looked up.
   const bool asks_chain = needs_chain(binding, event)
                           || (!has_boundaries && event.position.time_ms == resumed_ms_
                               && !key_left_by(binding, event).empty());
@@ -70,6 +74,8 @@ result<bool> deferred_keys::follow(const table_binding& binding, const debezium:
       takes_key ? taken_.contains(key) : !change.is_delete() && !event.before.empty();
   if (event.type == debezium::event::kind::truncate || is_rewritten) rewritten_.insert(key);
   if (takes_key) taken_.insert(key);
+  // With boundaries, the streamer sends the net effect, so it is enough to know which row is
+  // meant. Without them, the event is right only if the chain has not replaced its row.
   return has_boundaries ? *former != occupant::unknown : *former == occupant::other_row;
 }
 
@@ -86,6 +92,7 @@ deferred_keys::occupant_before_commit(const table_binding& binding, const row_ke
     has_old_row = row->second.version()
                   && row->second.version()->image == streaming::image_digest(old_row.values);
   } else {
+    // The height is not needed. The call makes the next request see the latest block.
     TALLYMESH_CHECK(head_height(chain_.node, /*is_latest=*/true));
     TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *binding.declared, key));
     has_old_row = is_same_row(binding, last.row, old_row);
@@ -105,6 +112,7 @@ result<deferred_keys::occupant> deferred_keys::occupant_in_history(const table_b
                                                                    const row_image& old_row) {
   TALLYMESH_TRY(const auto held, held_.look_up({key}));
   if (!held.empty()) return occupant::unknown;
+  // As above, this only makes the next request see the latest block.
   TALLYMESH_CHECK(head_height(chain_.node, /*is_latest=*/true));
   TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *binding.declared, key,
                                                 /*through=*/UINT64_MAX, /*since=*/0));

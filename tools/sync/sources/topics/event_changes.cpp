@@ -79,6 +79,8 @@ void drop_misplaced_values(const table_binding& binding, debezium::event& change
   for (const auto& column : planned)
     if (std::ranges::count(in_event, column.name) > 0) in_plan.push_back(column.name);
   const auto local = binding.local_columns(binding.table);
+  // Compare the order of these columns. Where the plan has a local column, the event's value in
+  // that place may be private, whatever its name was then.
   for (std::size_t i = 0; i < in_plan.size(); ++i)
     if (in_event[i] != in_plan[i] && std::ranges::count(local, in_plan[i]) > 0)
       for (auto* row : {&change.key, &change.old_key, &change.after})

@@ -7,7 +7,7 @@
 
 namespace tallymesh::tally::sync {
 
-/// As row_key::hex.
+/// The row_key::hex of a change whose key cannot be read.
 inline const std::string unreadable_key = "?";
 
 /// `columns`, `old_key`: as in debezium::event. Only an insert can take the key of an erased

@@ -24,6 +24,9 @@ result<unsent_range> unsent_range_of(const plan& planned, kafka::cluster& broker
   TALLYMESH_TRY(range.ends, brokers.end_offsets(partitions));
   for (std::size_t i = 0; i < partitions.size(); ++i) {
     const auto blocked = blocked_since(texts, planned, partitions[i]);
+    // K12: the chain lacks the events of a blocked table, although the position has passed
+    // them. An offset beyond the end means that Kafka has lost records. Then we count all its
+    // records as unsent.
     if (const auto& sent = blocked ? blocked : progress[i];
         sent && sent->next_offset <= range.ends[i])
       range.first[i] = std::max(range.first[i], sent->next_offset);

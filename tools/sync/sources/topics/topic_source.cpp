@@ -66,6 +66,7 @@ public:
     TALLYMESH_TRY(auto earlier, known_start.before_lost_rows && !has_moved
                                     ? progress_to_replay(*known_start.before_lost_rows)
                                     : progress_list());
+    // L6: the held rows are lost and cannot be read again, or the whole state is new.
     const bool is_in_doubt =
         (has_lost_rows_ && earlier.empty()) || (has_sent && !state.has_read_log);
     for (std::size_t table = 0; (is_in_doubt || has_lost_rows_) && table < tables(); ++table)
@@ -104,12 +105,16 @@ public:
       TALLYMESH_CHECK(end_transaction(sink));
     }
     TALLYMESH_CHECK(read_events(sink));
+    // The event at the barrier can yield changes. So it waits for a repair that was asked for,
+    // unless the open transaction must end first.
     if (barrier_ && (is_in_transaction_ || !wants_repair_) && sink.is_drained())
       TALLYMESH_CHECK(pass_barrier(sink));
     if (!is_in_transaction_ && !barrier_ && !sink.is_full() && is_position_due())
       TALLYMESH_CHECK(end_transaction(sink));
     const auto awaited = sink.is_drained() ? merger_->awaited() : "";
     if (awaited.empty()) last_merged_ = steady::now();
+    // The merger has no clock, and learns only from new ends that a record will not come. So
+    // while it waits, we ask for the ends every 200 ms.
     if (steady::now() > std::max(last_merged_, last_ends_) + 200ms)
       TALLYMESH_CHECK(read_ends());
     return sending::end_round{
@@ -124,6 +129,7 @@ public:
         last_sent_ms_ = on_chain_[i]->written_ms;
         needs_start_ = false;
       }
+    // The chain has all records, so the next one that it lacks will be newer than this moment.
     if (records_before(ends_) == 0) last_sent_ms_ = static_cast<std::uint64_t>(wall_clock_ms());
     return {};
   }
@@ -324,6 +330,8 @@ private:
       return "Kafka has lost records of " + name + ", or the topic was created again";
     if (first_offset > (progress ? progress->start_offset() : 0))
       return "Kafka has deleted records of " + name + " that the chain has not got";
+    // A partition without a position is new if the one before it has a position. That one is of
+    // the same topic, because this one's number is not 0.
     if (!progress && partitions_[partition].number > 0 && on_chain_[partition - 1])
       return "its topic has got more partitions, which can change the order of a row's events";
     return {};
@@ -416,6 +424,8 @@ private:
     }
     for (std::size_t i = 0; i < starts.size(); ++i) {
       auto& progress = starts[i].progress;
+      // After a gap, the events of an open transaction may be gone, so they are not counted
+      // again.
       if (has_gap) progress.open_offsets = 0;
       if (progress != on_chain_[i]) unsent_positions_[streams_[i]] = progress.to_text();
       is_in_transaction_ = is_in_transaction_ || progress.open_offsets > 0;
@@ -545,6 +555,8 @@ private:
     constexpr std::uint64_t max_records = 10'000;
     const auto limit = records_read_ + max_records;
     for (std::size_t i = 0; i < partitions_.size(); ++i)
+      // After the limit, a partition is read only if the merger cannot go on without its next
+      // record.
       while (merger_->wants(i) && (records_read_ < limit || !merger_->knows_next(i))) {
         TALLYMESH_TRY(const auto item, reader_->poll(i));
         if (!item) break;
@@ -553,9 +565,12 @@ private:
           continue;
         }
         ++records_read_;
+        // The index `tables()` is that of the decoder for the transaction topic.
         const auto table = std::min(table_of_[i], tables());
         auto decoded = decoders_[table].decode(*item->content);
         if (table < tables()) TALLYMESH_CHECK(note_schema(table, decoded));
+        // K3: records before the chain's offset are read again only because their transaction
+        // is open.
         if (table < tables() && is_in_transaction_ && !is_replaying_ && on_chain_[i]
             && item->content->offset < on_chain_[i]->next_offset)
           TALLYMESH_CHECK(yield_as_sent(*bindings_[table], decoded, sink));
@@ -735,6 +750,8 @@ private:
     }
     if (merged.type == change || merged.type == truncate) {
       TALLYMESH_CHECK(check_missing_columns(merged.table, merged.content));
+      // The clock of the database can be ahead of ours. A time in the future would move the
+      // delete limiter to an interval in which all later losses add up.
       commit_ms_ = std::min(merged.content.position.time_ms,
                             static_cast<std::uint64_t>(wall_clock_ms()));
     }
@@ -750,6 +767,8 @@ private:
                                   sink);
     }
     if (merged.type != commit) return {};
+    // All events that are read again form one transaction. So until the last partition has
+    // caught up, a commit only marks the next change as `begins_another`.
     has_passed_commit_ = !replay_ends_.empty();
     return is_in_transaction_ && !has_passed_commit_ ? end_transaction(sink) : result<void>();
   }
@@ -767,6 +786,8 @@ private:
     else if (merged.is_in_later_snapshot && snapshot == snapshots_.end())
       cause = "it has no key, and its last snapshot was interrupted here";
     if (!cause.empty()) TALLYMESH_CHECK(suspect(merged.table, cause));
+    // A later snapshot has all rows again. One that matches a row of the chain is not sent
+    // twice.
     if (!cause.empty()
         || (merged.is_in_later_snapshot && !merged.may_be_repeat
             && snapshot->second.unmatched.take(kafka::image_of(binding, content.after).values)))
@@ -793,6 +814,7 @@ private:
     auto& content = merged.content;
     if (content.type == event_kind::remove || content.type == event_kind::tombstone)
       return delete_of_event(binding, content.key);
+    // K2: a create that may be a repeat must not take an erased key, so it counts as no insert.
     if (content.type != event_kind::unreadable)
       return store_of_event(binding, std::move(content.after),
                             content.type == event_kind::create && !merged.may_be_repeat,
@@ -826,12 +848,15 @@ private:
     const bool is_of_snapshot =
         content.type == event_kind::read
         && content.snapshot != debezium::event::snapshot_part::incremental;
+    // We see all rows only if the first event of the table is of a full snapshot.
     if (seen.rows == coverage::unknown)
       seen.rows = is_of_snapshot ? coverage::all_rows : coverage::some_rows;
     debezium::note_large_columns(content, seen.large_columns);
     const auto* large = seen.rows == coverage::all_rows ? &seen.large_columns : nullptr;
     const bool is_unknown =
         file_.kafka->placeholder.empty() && seen.placeholder != evidence::is_default;
+    // If the decoder has recognised Debezium's default placeholder, the connector uses that
+    // one. Until then, a short value in a column that can be large may be another placeholder.
     if (is_unknown
         && std::ranges::count(content.after, streaming::unavailable_value,
                               &value_map::value_type::second)
@@ -859,6 +884,8 @@ private:
   }
 
   result<void> take_change(merged_event merged, transaction_sink& sink) {
+    // This row of a snapshot is the first record after a gap, so earlier rows may be missing.
+    // The snapshot then cannot show which rows are gone.
     if (merged.content.type == event_kind::read && snapshots_.contains(merged.table)
         && after_gaps_.contains({merged.progress.front().first, merged.content.offset}))
       snapshots_.at(merged.table).is_cut = true;
@@ -910,6 +937,7 @@ private:
   result<bool> may_be_erased_row(const merged_event& merged,
                                  const streaming::logged_change& change) {
     const auto kind = merged.content.type;
+    // A delete sends no values, and an insert is a new row.
     if (change.is_delete() || (kind == event_kind::create && change.old_key.empty())
         || kind == event_kind::truncate)
       return false;
