@@ -22,8 +22,9 @@ namespace {
 
 constexpr std::size_t max_json_depth = 16;
 constexpr std::size_t scratch_bytes = 32 * 1024;
-/// The encoding of a shorter text never exceeds the limit. The worst case is a list of
-/// one-digit numbers: "1," becomes nine bytes.
+/// An operation with a shorter text is not measured, unless it has sets of rows. The factor
+/// allows for a list of one-digit numbers, in which "1," becomes nine bytes. Long decimals can
+/// grow more than that, but the mempool checks the size again.
 constexpr std::size_t surely_small_bytes = limits::max_operation_bytes / 8;
 /// A longer text always exceeds the limit, because JSON needs at most six characters for a byte
 /// (\u001f).
@@ -62,7 +63,7 @@ std::string_view kind_of(const json::value& input) {
   return "unknown";
 }
 
-/// Including keys.
+/// The number of strings in a JSON value, including the keys of its objects.
 std::ptrdiff_t strings_in(const json::value& input) {
   std::ptrdiff_t count = input.is_string() ? 1 : 0;
   if (const auto* list = input.if_array())
@@ -115,6 +116,8 @@ result<void> typed_string(const contracts::field& field, std::string_view text,
     out.data = std::string(text);
     return {};
   }
+  // The empty text does not mean null here. It is valid hexadecimal for zero bytes. For the
+  // other types, the client has probably meant null, so the error says that.
   if (text.empty() && field.optional) {
     if (field.kind != contracts::field_kind::bytes) {
       auto refused = wrong(field, "an empty string");
@@ -125,6 +128,8 @@ result<void> typed_string(const contracts::field& field, std::string_view text,
     return {};
   }
   auto parsed = contracts::value_from_text(field, text);
+  // `value_from_text` has the same error for a text that is no number, and for a number outside
+  // the limits. We parse the text again to tell the client which limit it has exceeded.
   if (!parsed && field.kind == contracts::field_kind::int64) {
     std::int64_t number = 0;
     const auto [end, failed] = std::from_chars(text.data(), text.data() + text.size(), number);
@@ -171,6 +176,8 @@ result<void> typed_json(const contracts::field& field, const json::value& input,
     break;
   case json::kind::double_:
   case json::kind::uint64: {
+    // No field takes these. But Boost.JSON also reads an integer beyond int64 as one of them,
+    // and that should be reported as too large or too small.
     const auto number = input.to_number<double>();
     if (field.kind == contracts::field_kind::int64 && std::abs(number) >= beyond_int64)
       return beyond_range(field, number < 0);
@@ -219,7 +226,9 @@ result<void> typed_fields(const contracts::table& table, const json::object& fie
     TALLYMESH_TRY(const auto* field, written_field(table, member.key()));
     given.emplace_back(field, &member);
   }
-  std::ranges::sort(given); // the fields of a table are sorted by name, as a map must be
+  // A map must be sorted by name. The fields of a table are, so sorting by their addresses does
+  // that. It also puts a field that is given under two names twice in a row.
+  std::ranges::sort(given);
   out.clear();
   out.reserve(given.size());
   for (std::size_t i = 0; i < given.size(); ++i) {
@@ -230,6 +239,7 @@ result<void> typed_fields(const contracts::table& table, const json::object& fie
     TALLYMESH_CHECK(typed_json(*field, member->value(), blank_is_missing,
                                out.emplace_back(member->key(), value()).second));
   }
+  // `out` has the names as they were given, and an alias can sort elsewhere than its field.
   if (!table.aliases.empty()) std::ranges::sort(out, {}, &value_map::value_type::first);
   return {};
 }
@@ -410,6 +420,8 @@ private:
     TALLYMESH_CHECK(check_right(action.may, "call", action.name, nullptr));
     TALLYMESH_CHECK(typed_members(action.params, out_.contract + "." + action.name, *arguments_,
                                   rules_.blank_is_missing, typed_));
+    // An encrypted parameter is meant for one row, whose key is in the other parameters (see
+    // encrypted_param). `table_` is set because `bad_key` names it.
     for (const auto& each : action.encrypted) {
       table_ = contract_->find_table(each.table);
       if (const auto key = key_of(*table_, typed_); !key) return bad_key(key.error());
@@ -422,6 +434,8 @@ private:
   /// Every node stores attached values in clear, so they must not include an encrypted field.
   result<void> check_attached_values() const {
     const std::string_view subject = *find(typed_, "subject")->as<std::string>();
+    // The subject can be "contract.table". Without a dot, the name of the table comes out
+    // empty, and no table is found.
     const auto dot = std::min(subject.find('.'), subject.size() - 1);
     const auto* owner = rules_.find_contract(subject.substr(0, dot));
     const auto* table = owner ? owner->find_table(subject.substr(dot + 1)) : nullptr;
@@ -489,9 +503,14 @@ private:
     return {};
   }
 
-  /// An empty text stays a text, because it must be equal to what is stored.
+  /// Returns the condition on one row, or null if there is none. `row` has the values that
+  /// decide rights. Even with `blank_is_missing`, an expected empty text stays a text, because
+  /// it must be equal to what is stored.
   result<value> typed_condition(const json::value* expect, const value_map& row) const {
     if (expect == nullptr || expect->is_null()) return value();
+    // Whether a condition holds tells the author something about the row. So it needs the right
+    // to read, also for each hidden field that it names. Only "not_erased" is open to all
+    // writers.
     if (*expect != "not_erased")
       TALLYMESH_CHECK(check_right(table_->readers, "use expect, which needs the right to read",
                                   table_->name, &row));
@@ -601,6 +620,7 @@ private:
           outcome::malformed_arguments,
           R"("expect" must be "absent", "present", "new", "deleted", "not_erased", or an array with a condition for each row)");
     TALLYMESH_TRY(const bool is_atomic, read_flag("atomic", /*otherwise=*/true));
+    // We do not need this value. `read_flag` checks it, and puts it into the arguments.
     TALLYMESH_CHECK(read_flag("independent", !is_atomic));
     TALLYMESH_CHECK(read_columns(fields));
     put(typed_, "table", table_->name);
@@ -646,6 +666,7 @@ private:
     }
     for (const auto number : table_->key) {
       const auto& name = table_->fields[number].name;
+      // A field of the key cannot be renamed, so we need not look for its aliases.
       key_columns_.push_back(std::ranges::find(given, value(name)) - given.begin());
       if (key_columns_.back() == given.size())
         return bad_key(refuse(outcome::missing_field, name));
@@ -675,6 +696,9 @@ private:
       // A missing right must fail the request, so that it reaches the audit log.
       if (needs_all || invalid > max_invalid || condition.error().code == errc::forbidden)
         return within("row " + std::to_string(i + 1), condition.error());
+      // `row` ends before the value that was wrong, so its size is the column to blame. It is
+      // complete if the key or the condition was wrong, and a row with a wrong number of values
+      // is malformed as a whole. In these cases, the detail names the table.
       const bool names_field =
           row.size() < columns_.size()
           && condition.error().name() != to_string(outcome::malformed_arguments);
@@ -859,6 +883,7 @@ public:
         encrypted_values_(out.encrypted_values), refused_step_(out.refused_step) {}
 
   result<void> read(const json::object& object) {
+    // The id is read first, so that `client_id` is set even if another member is refused.
     TALLYMESH_CHECK(read_id(object));
     for (const auto& member : object) {
       TALLYMESH_CHECK(read_member(member.key(), member.value()));
@@ -1017,6 +1042,7 @@ private:
       }
       order.back().ends_transaction = true;
     }
+    // The order must have named every row of every step.
     if (std::ranges::max(step_rows_) > 0) return malformed;
     put(only_step_.arguments(), "order", encode_order(order));
     return {};
@@ -1047,6 +1073,7 @@ private:
                                 + ", because " + author.party + " cannot decrypt it");
       if (argument.member == "expect")
         TALLYMESH_CHECK(author.require(permission::decrypt, argument.table->contract_name()));
+      // `read_ciphertext` has wrapped each ciphertext in a list, which is removed below.
       auto* ciphertext = argument.content->as<value_list>();
       if ((ciphertext != nullptr) != out_.author_signature.has_value())
         return make_refusal(outcome::wrong_type,
@@ -1100,6 +1127,7 @@ private:
   std::size_t& encrypted_values_;
   std::optional<std::uint64_t>& refused_step_;
   bool given_validity_ = false, has_encrypted_fields_ = false;
+  /// Reads an operation that is no transaction. For a transaction, it only holds the arguments.
   step_reader only_step_{rules_, out_};
   const json::value *steps_ = nullptr, *order_ = nullptr;
   std::vector<std::size_t> step_rows_; ///< that the order has still to name
@@ -1111,6 +1139,8 @@ error oversized() {
   return make_error(errc::too_large, "the operation is larger than 256 KiB");
 }
 
+/// `can_be_too_large`: false saves measuring the operation. Sets of rows are measured anyway,
+/// because they can outgrow their text, as when a short invalid row is replaced by its refusal.
 checked_operation check_members(const reading_rules& rules, const json::object& members,
                                 bool can_be_too_large) {
   checked_operation checked;
@@ -1190,7 +1220,7 @@ checked_operation operation_reader::check(const unchecked_operation& unchecked) 
 json::object to_json(const unchecked_operation& unchecked) {
   json::object members;
   if (unchecked.id) members["id"] = unchecked.id->hex();
-  if (unchecked.contract.empty()) {
+  if (unchecked.contract.empty()) { // a transaction
     members["steps"] = json_of(*find(unchecked.arguments, "steps"));
     return members;
   }
@@ -1208,6 +1238,7 @@ result<void> read_fields(const contracts::table& table, std::string_view object,
   if (failure || !fields) return make_error(errc::malformed, "expected a JSON object");
   TALLYMESH_CHECK(typed_fields(table, *fields, blank_is_missing, out));
   rename_fields(table.aliases, out);
+  // `read_ciphertext` returns a list. Here all values must be clear.
   for (const auto& [name, each] : out)
     if (each.as<value_list>()) return wrong(*table.find_field(name), "a ciphertext");
   return {};

@@ -17,7 +17,9 @@ static constexpr std::size_t writable_step = std::size_t{16} << 20;
 /// Memory that stays mapped after a run. The rest is returned to the system.
 static constexpr std::size_t warm_bytes = std::size_t{1} << 20;
 
-// Reserves only address space. Pages use memory once they are written.
+// Reserves only address space. Pages use memory once they are written. mmap cannot be asked for
+// an alignment, so we reserve that much more, and give back what lies before and after the
+// aligned part.
 arena::arena(std::size_t capacity) : capacity_(capacity) {
   const auto whole = alignment + capacity_;
   void* const mapping =

@@ -21,6 +21,7 @@ static result<index_choice, refusal> converted(const table& table, const field_n
                                                index_choice choice) {
   for (std::size_t i = 0; i < choice.prefix.size(); ++i) {
     const auto& declared = table.fields[fields[i]];
+    // Null finds the rows that lack this field. `convert` would refuse it.
     if (choice.prefix[i].is_null() && declared.optional) continue;
     TALLYMESH_TRY(auto converted, convert(declared, choice.prefix[i]));
     choice.prefix[i] = std::move(converted);

@@ -158,6 +158,8 @@ void freeze(lua_State* lua, int at) {
   at = lua_absindex(lua, at);
   lua_newtable(lua);
   const int content = lua_gettop(lua);
+  // Other values may refer to this table, so it cannot be replaced by a new one. We copy its
+  // entries into `content`, and the second loop removes them from the table itself.
   lua_pushnil(lua);
   while (lua_next(lua, at) != 0) {
     lua_pushvalue(lua, -2);
@@ -171,7 +173,8 @@ void freeze(lua_State* lua, int at) {
     lua_pushnil(lua);
     lua_rawset(lua, at);
   }
-  // Keeps the metatable of the content, which `ctx` needs.
+  // `ctx`, `t` and the globals have a metatable that handles missing names. It moves to the
+  // content, where the lookup of a missing name ends up.
   if (lua_getmetatable(lua, at) != 0) lua_setmetatable(lua, content);
   lua_createtable(lua, 1, 3);
   lua_pushvalue(lua, content);
@@ -187,6 +190,8 @@ void freeze(lua_State* lua, int at) {
 }
 
 // --- freezing what remains after loading
+
+/// "?" is the name under which the file is loaded, and `name_file` replaces it.
 [[noreturn]] static void raise_at_line(lua_State* lua, int line, const std::string& message) {
   lua_pushfstring(lua, "?:%d: %s", line, message.c_str());
   lua_error(lua);
@@ -263,6 +268,8 @@ private:
     freeze(lua_, table);
     push_content(lua_, table);
     lua_pushnil(lua_);
+    // Notes the value and the key of each entry. `lua_next` needs the key again, so `note` gets
+    // a copy of it.
     while (lua_next(lua_, table + 1) != 0) {
       note();
       lua_pushvalue(lua_, -1);
@@ -356,7 +363,9 @@ static std::vector<ordered_key> ordered_keys(lua_State* lua, int content) {
     spend_entries(lua, 1);
     keys.push_back(key_at(lua, -1));
   }
-  for (const auto& key : keys) // for its comparisons
+  // Pays for the sort, in which each key takes part in about log2(n) comparisons. Each of them
+  // has a fixed price, and one for the length of a text.
+  for (const auto& key : keys)
     spend_bytes(lua, std::bit_width(keys.size()) * (96 + key.text.size() / 4));
   std::sort(keys.begin(), keys.end());
   return keys;
@@ -390,7 +399,7 @@ static int next_pair(lua_State* lua) {
     }
     lua_pop(lua, 2);
   }
-  return 1;
+  return 1; // the nil after the last key, which ends the loop
 }
 
 static int library_pairs(lua_State* lua) {
@@ -403,6 +412,8 @@ static int library_pairs(lua_State* lua) {
   return 1;
 }
 
+/// Unlike `pairs`, this has no list of sorted keys. So each call searches the whole table for
+/// the smallest key after the given one.
 static int library_next(lua_State* lua) {
   spend_call(lua);
   table_argument(lua, 1);
@@ -533,7 +544,8 @@ static int library_assert(lua_State* lua) {
   raise(lua, "this should be true");
 }
 
-/// Catches errors, but not what stops the whole operation.
+/// Catches errors, but not what stops the whole operation. A lack of memory, or an error while
+/// another one is handled, is raised again, too.
 static int library_pcall(lua_State* lua) {
   spend_call(lua);
   if (lua_isnone(lua, 1)) raise_argument(lua, 1, "a function");
@@ -630,6 +642,8 @@ void open_library(lua_State* lua) {
                                       {"tointeger", &math_tointeger},
                                       {nullptr, nullptr}};
   add_functions(lua, base);
+  // The iterator gets an unused upvalue for the reason given in `add_functions`, and is itself
+  // the upvalue of `ipairs`.
   lua_pushboolean(lua, 1);
   lua_pushcclosure(lua, &next_element, 1);
   lua_pushcclosure(lua, &library_ipairs, 1);

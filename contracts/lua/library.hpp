@@ -35,9 +35,12 @@ void add_functions(lua_State* lua, const luaL_Reg* functions);
 constexpr std::size_t max_text_bytes = 1024 * 1024;
 
 void spend_call(lua_State* lua);
+/// Charges one unit for eight bytes, which is the price of copying them. Work that looks at
+/// each byte passes `8 * size`, and so pays one unit for each.
 void spend_bytes(lua_State* lua, std::size_t count);
 void spend_entries(lua_State* lua, std::size_t count);
 
+/// Also takes an integer, which it replaces by its text on the stack.
 std::string_view text_argument(lua_State* lua, int number);
 std::int64_t whole_argument(lua_State* lua, int number);
 std::int64_t whole_argument_or(lua_State* lua, int number, std::int64_t otherwise);

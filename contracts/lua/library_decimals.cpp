@@ -81,6 +81,7 @@ static int decimal_multiply(lua_State* lua) {
   const auto left = number_argument(lua, 1), right = number_argument(lua, 2);
   auto units = static_cast<wide>(left.units) * right.units;
   int scale = left.scale + right.scale;
+  // The product can have too many decimals. Zeros at its end can be dropped without rounding.
   for (; scale > decimal::max_scale && units % 10 == 0; --scale)
     units /= 10;
   if (scale > decimal::max_scale)
@@ -128,6 +129,7 @@ static wide divide(lua_State* lua, wide dividend, wide divisor, std::string_view
   if (remainder == 0) return quotient;
   const int sign = dividend < 0 ? -1 : 1;
   const auto magnitude = remainder < 0 ? -remainder : remainder;
+  // Compares the remainder with half the divisor, without halving or doubling either.
   const bool over_half = magnitude > divisor - magnitude,
              half = magnitude == divisor - magnitude;
   bool rounds_away = false;
@@ -160,7 +162,9 @@ static int decimal_divide(lua_State* lua) {
   const int scale = scale_argument(lua, 3);
   const auto rounding = text_argument(lua, 4);
   if (right.units == 0) raise(lua, "a division by zero");
-  // left / 10^l / (right / 10^r) in units of 10^-scale
+  // With the scales l and r, the quotient is (left.units / 10^l) / (right.units / 10^r). In
+  // units of 10^-scale, that is left.units / right.units * 10^shift. We multiply before we
+  // divide, so that the result is rounded only once.
   const int shift = scale + right.scale - left.scale;
   auto dividend = static_cast<wide>(left.units), divisor = static_cast<wide>(right.units);
   if (shift >= 0 && __builtin_mul_overflow(dividend, power_of_ten(shift), &dividend))
@@ -198,6 +202,7 @@ static int decimal_units(lua_State* lua) {
 
 int make_decimal_value(lua_State* lua) {
   spend_call(lua);
+  // -1: no scale is given, so the result has as many decimals as the first argument.
   const int scale = lua_isnoneornil(lua, 2) ? -1 : scale_argument(lua, 2);
   std::optional<decimal> parsed;
   if (const auto* exact = decimal_at(lua, 1)) {
@@ -236,6 +241,8 @@ void open_decimals(lua_State* lua) {
                                          {nullptr, nullptr}};
   luaL_newmetatable(lua, decimal_metatable);
   sandbox::of(lua).decimal_metatable = lua_topointer(lua, -1);
+  // These can be plain C functions (see `add_functions`), because a contract cannot get at a
+  // metatable, and so cannot use them as keys.
   luaL_setfuncs(lua, operators, 0);
   lua_newtable(lua);
   add_functions(lua, methods);

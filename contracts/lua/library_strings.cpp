@@ -90,7 +90,8 @@ static int string_rep(lua_State* lua) {
   check_size(lua, times); // so that the product below cannot overflow
   check_size(lua, times * text.size() + (times - 1) * between.size());
   spend_bytes(lua, times * (text.size() + between.size()));
-  // Doubling takes less time than gas allows for appending each short text.
+  // Appending a short text so many times would take longer than its gas pays for. So we double
+  // the result until it is long enough.
   auto unit = std::string(text).append(between);
   const auto size = times * unit.size() - between.size();
   unit.reserve(size);
@@ -118,6 +119,8 @@ static int string_byte(lua_State* lua) {
   return static_cast<int>(count);
 }
 
+/// Refuses the code 0. Strings with zero bytes are slow to compare, and the surcharge for that
+/// begins only when the host passes one to the contract (sandbox::note_zero_byte).
 static int string_char(lua_State* lua) {
   spend_call(lua);
   std::string text;
@@ -160,6 +163,8 @@ struct directive {
 
 } // namespace
 
+/// Reads a width or a precision. As in Lua, it has at most two digits, which bounds the
+/// padding.
 static std::size_t take_number(std::string_view& rest) {
   std::size_t number = 0;
   for (int digits = 0; digits < 2 && !rest.empty() && rest[0] >= '0' && rest[0] <= '9';
@@ -323,7 +328,7 @@ static void push_capture(lua_State* lua, std::string_view text, const capture& c
 /// Pushes the captures, or the whole match if there are none and `or_whole` is set.
 static int push_captures(lua_State* lua, std::string_view text, const found_match& found,
                          bool or_whole) {
-  luaL_checkstack(lua, 40, nullptr);
+  luaL_checkstack(lua, 40, nullptr); // a pattern has at most 32 captures
   if (found.captures.empty() && or_whole) {
     push_capture(lua, text, {found.start, found.end - found.start, /*position=*/false});
     return 1;
@@ -388,6 +393,8 @@ static int next_match(lua_State* lua) {
     const auto found =
         with_pattern(lua, [&] { return pattern_on(lua, text, rules).search(at); });
     if (!found) break;
+    // As in Lua, an empty match right after the last match does not count. Otherwise a pattern
+    // such as "a*" would match at the same place for ever.
     if (static_cast<lua_Integer>(found->end) == last_end && found->start == found->end) {
       at = found->end + 1;
       continue;
@@ -404,7 +411,7 @@ static int next_match(lua_State* lua) {
 static int string_gmatch(lua_State* lua) {
   spend_call(lua);
   const auto rules = text_argument(lua, 2);
-  text_argument(lua, 1);
+  text_argument(lua, 1); // makes sure that `next_match` finds a string in its upvalue
   if (rules.starts_with('^')) raise(lua, "gmatch takes no pattern that begins with ^");
   lua_settop(lua, 2);
   lua_pushinteger(lua, 0);
@@ -499,6 +506,7 @@ private:
 static int string_gsub(lua_State* lua) {
   spend_call(lua);
   const auto text = text_argument(lua, 1), rules = text_argument(lua, 2);
+  // The default is no limit: a pattern can match before each byte, and once at the end.
   const auto max_count = whole_argument_or(lua, 4, static_cast<std::int64_t>(text.size()) + 1);
   const int kind = lua_type(lua, 3);
   if (kind != LUA_TFUNCTION && kind != LUA_TTABLE) text_argument(lua, 3);
@@ -513,6 +521,7 @@ static int string_gsub(lua_State* lua) {
     const auto found =
         with_pattern(lua, [&] { return pattern_on(lua, text, rules).search(at); });
     if (!found) break;
+    // Skips an empty match right after the last match, as `next_match` does.
     if (found->start == found->end && last_end == found->end) {
       at = found->end + 1;
       if (anchored) break;

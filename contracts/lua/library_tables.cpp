@@ -84,8 +84,8 @@ static int table_concat(lua_State* lua) {
     if (text.size() > max_text_bytes) raise(lua, "the text would be longer than 1 MiB");
     lua_pop(lua, 1);
     spend_entries(lua, 1);
-    spend_bytes(lua, text.size() - size_before + 7);
-    if (i == to) break; // `to` + 1 could overflow
+    spend_bytes(lua, text.size() - size_before + 7); // rounded up to eight bytes
+    if (i == to) break;                              // `to` + 1 could overflow
   }
   lua_pushlstring(lua, text.data(), text.size());
   return 1;
@@ -101,6 +101,8 @@ static int table_unpack(lua_State* lua) {
   const auto from = whole_argument_or(lua, 2, 1);
   const auto to = whole_argument_or(lua, 3, length(lua, content));
   if (from > to) return 0;
+  // This is one less than the number of values. That number, or a signed difference, could
+  // overflow if the bounds are far apart.
   const auto count = static_cast<std::uint64_t>(to) - static_cast<std::uint64_t>(from);
   if (count >= max_values) raise(lua, "unpack gives at most 200 values");
   spend_entries(lua, count + 1);
@@ -148,6 +150,7 @@ static void merge_runs(lua_State* lua, int source, int into, lua_Integer count,
       if (left < left_end && right < right_end) {
         lua_rawgeti(lua, source, left);
         lua_rawgeti(lua, source, right);
+        // Of two equal entries, the left one is taken first, which keeps the sort stable.
         take_right = comes_before(lua, -1, -2);
         lua_pop(lua, 2);
       }

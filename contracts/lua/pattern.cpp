@@ -66,7 +66,7 @@ std::size_t pattern::end_of_class(std::size_t rule) {
   }
   if (first != '[') return rule;
   if (rule < rules_.size() && rules_[rule] == '^') ++rule;
-  // A bracket can be the first member of a set.
+  // The first member is taken before we look for the end, because it can be a "]", as in "[]]".
   do {
     step();
     if (rule == rules_.size()) throw bad_pattern{"the pattern has a [ without its ]"};
@@ -118,8 +118,9 @@ bool pattern::one_fits(std::size_t at, std::size_t rule, std::size_t after) {
 }
 
 // --- repetition and captures. Each function matches the rest of the pattern and returns the
-// end.
+// end. The sign of a repetition is at `after`, so the rest begins at `after + 1`.
 
+/// For "*" and "+": takes as many characters as fit, and gives them back one by one.
 std::size_t pattern::match_most(std::size_t at, std::size_t rule, std::size_t after) {
   std::size_t count = 0;
   while (one_fits(at + count, rule, after))
@@ -130,6 +131,7 @@ std::size_t pattern::match_most(std::size_t at, std::size_t rule, std::size_t af
   }
 }
 
+/// For "-": takes one more character only if the rest does not match.
 std::size_t pattern::match_least(std::size_t at, std::size_t rule, std::size_t after) {
   for (;; ++at) {
     if (const auto end = match(at, after + 1); end != no_match) return end;
@@ -156,6 +158,7 @@ std::size_t pattern::end_capture(std::size_t at, std::size_t rule) {
   return end;
 }
 
+/// For "%b()". `rule` is the position of the two characters after "%b".
 std::size_t pattern::match_balanced(std::size_t at, std::size_t rule) {
   if (rule + 1 >= rules_.size()) throw bad_pattern{"%b in a pattern takes two characters"};
   if (at >= text_.size() || text_[at] != rules_[rule]) return no_match;
@@ -172,6 +175,7 @@ std::size_t pattern::match_balanced(std::size_t at, std::size_t rule) {
   return no_match;
 }
 
+/// For "%1" to "%9": matches the text of an earlier capture.
 std::size_t pattern::match_again(std::size_t at, char number) {
   const auto index = static_cast<std::size_t>(number - '1');
   if (index >= captures_.size() || captures_[index].size == open)
@@ -191,8 +195,10 @@ bool pattern::at_frontier(std::size_t at, std::size_t rule, std::size_t after) {
          && in_set(static_cast<unsigned char>(here), rule, after - 1);
 }
 
-/// A fault ends the recursion as a match does, and `search` throws it again. An exception
-/// through all levels would take much more time than its gas pays for.
+/// An exception through all levels of the recursion would take much more time than its gas pays
+/// for. So a fault of the pattern is caught at its own level, and kept in `fault_`. We return
+/// `at` as if the pattern had matched, which ends all levels, and `search` throws the fault
+/// again.
 std::size_t pattern::match(std::size_t at, std::size_t rule) {
   try {
     if (++depth_ > max_depth) throw bad_pattern{"the pattern nests too deeply"};

@@ -38,6 +38,7 @@ public:
 
 private:
   static constexpr std::size_t no_match = static_cast<std::size_t>(-1);
+  /// The size of a capture whose ")" has not been matched yet.
   static constexpr std::size_t open = static_cast<std::size_t>(-1);
   static constexpr int max_depth = 200;
   static constexpr std::size_t max_captures = 32;

@@ -167,6 +167,8 @@ run_outcome compiled_program::outcome_of(sandbox::run_end end,
   run_outcome outcome;
   if (!end.text.empty()) name_file(end.text, file_name_);
   outcome.text = printable(std::move(end.text), 500);
+  // The end of a run is charged only afterwards, so even a run that has returned can be out of
+  // gas. That takes precedence over how the run has ended.
   if (!paid) {
     outcome.why = paid.error().why;
     outcome.detail = paid.error().detail;
@@ -249,6 +251,7 @@ run_outcome compiled_program::run_check(std::string_view table_name, const value
   bool accepted = false;
   std::string code(table_name);
   auto outcome = run_on_row(found->second, row, gas, [&](lua_State* lua) {
+    // A check returns whether it accepts the row, and perhaps a code for its refusal.
     accepted = lua_toboolean(lua, -2);
     if (lua_type(lua, -1) == LUA_TSTRING && is_code(text_at(lua, -1)))
       code = std::string(text_at(lua, -1));

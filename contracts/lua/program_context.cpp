@@ -221,7 +221,8 @@ static bool push_fact(lua_State* lua, std::string_view name) {
   return true;
 }
 
-/// Called for missing fields of ctx. Computes a fact and keeps it for the rest of the run.
+/// Called for missing fields of ctx. Computes a fact, and stores it in the table, so that it is
+/// computed only once in a run. The next run does not see it, because the memory is restored.
 static int context_fact(lua_State* lua) {
   spend_call(lua);
   const auto name = lua_type(lua, 2) == LUA_TSTRING ? text_at(lua, 2) : std::string_view("?");

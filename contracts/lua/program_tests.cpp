@@ -120,6 +120,8 @@ static value_map steps_argument(lua_State* lua, int number) {
   return {{"steps", std::move(steps)}};
 }
 
+/// Passes gas as `ask_host` does. But a refused operation must not stop the test, which may
+/// expect it.
 static operation_result perform(lua_State* lua, const std::string& contract,
                                 const std::string& action, const value_map& params) {
   auto& box = sandbox::of(lua);
@@ -271,7 +273,8 @@ static std::string prefix_from(lua_State* lua, int number) {
 static int test_equal(lua_State* lua) {
   spend_call(lua);
   if (lua_gettop(lua) < 2) raise_argument(lua, 2, "what is expected");
-  // Decimals of different scales can be equal.
+  // Lua compares first, because it takes decimals of different scales, such as 1.5 and 1.50,
+  // for equal. Tables are then compared by their content.
   if (lua_compare(lua, 1, 2, LUA_OPEQ)) return 0;
   const auto actual = value_at(lua, 1), expected = value_at(lua, 2);
   if (actual == expected) return 0;

@@ -62,7 +62,7 @@ static void push_encoded(lua_State* lua, bytes_view encoded) {
     return lua_pushinteger(lua, integer_of(encoded));
   case value_kind<decimal>:
     return push_decimal(lua, decimal_of(encoded));
-  default:
+  default: // a text or bytes; rows have no lists or maps
     return push_given_text(lua, as_text(content_of(encoded)));
   }
 }
@@ -128,7 +128,7 @@ public:
     switch (lua_type(lua_, at)) {
     case LUA_TNIL:
     case LUA_TNONE:
-    case LUA_TLIGHTUSERDATA:
+    case LUA_TLIGHTUSERDATA: // `none`
       return {};
     case LUA_TBOOLEAN:
       return lua_toboolean(lua_, at) != 0;
@@ -148,7 +148,8 @@ public:
   }
 
   value_map take_map(int at, int depth) {
-    // Sorted insertion is fast only for small maps.
+    // A map must be sorted by name. Inserting each name at its place is fast only for small
+    // maps, so further names are appended, and the map is sorted at the end.
     constexpr std::size_t max_small_map = 16;
     value_map map;
     if (depth <= 1) map.reserve(8); // enough for most rows and arguments
@@ -197,6 +198,7 @@ private:
     luaL_checkstack(lua_, 8, nullptr);
     if (depth >= max_value_depth) raise(lua_, "tables nest too deeply, or hold themselves");
   }
+  /// Charges for one value or name with a text of this size, and enforces the limits.
   void count(std::size_t size) {
     spend_entries(lua_, 1);
     sandbox::of(lua_).spend(lua_, vm_prices.exported_value);
@@ -225,6 +227,8 @@ private:
   }
   value take_table(int at, int depth) {
     if (!is_list(at)) return take_map(at, depth);
+    // `take_list` reads only up to the length that Lua reports. Counting all keys first shows
+    // whether that would leave out any entries.
     std::size_t entries = 0;
     walk(at, depth, [&] {
       ++entries;

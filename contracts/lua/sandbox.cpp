@@ -111,6 +111,8 @@ void* sandbox::allocate(void* self, void* old, std::size_t old_size, std::size_t
     box.latest_size_ = new_size;
     box.measure_new(tag, fresh, new_size);
   } else {
+    // Lua grows the array part of a table by resizing it. We cannot tell it from other blocks
+    // that are resized, so these count as well.
     box.load_.entries = std::max(box.load_.entries, new_size / bytes_per_entry);
   }
   box.held_bytes_ += new_size;
@@ -144,7 +146,7 @@ void sandbox::measure_new(int tag, const void* piece, std::size_t size) {
     if (reading_) texts_read_.emplace(piece, size);
     return;
   }
-  if (tag != 0) return;
+  if (tag != 0) return; // an object of another type, and so no part of a table
   load_.entries = std::max(load_.entries, size / bytes_per_entry);
   if (size % bytes_per_node != 0 || !std::has_single_bit(size / bytes_per_node)) return;
   const auto nodes = size / bytes_per_node;
@@ -211,6 +213,7 @@ void sandbox::spend_walk(lua_State* lua) {
 }
 
 std::uint64_t sandbox::error_price() const {
+  // A run that we stop has no message in which Lua would have to name a value.
   const bool has_message = stop_ == stop_reason::none;
   return vm_prices.caught_error + (has_message ? naming_surcharge_ : 0);
 }
@@ -246,7 +249,9 @@ std::uint64_t sandbox::load_gas() {
          + vm_prices.load_allocation * allocations_;
 }
 
-// An error is a C++ exception, whose time grows with the depth of the C stack. Lua limits that.
+// An error is a C++ exception, whose time grows with the depth of the C stack. Lua limits that
+// depth to `max_c_calls`. `lua_getstack` walks the stack from its top, so asking for each level
+// would take quadratic time. We double the level instead, which rounds the depth up.
 int sandbox::charge_unwinding(lua_State* lua) {
   constexpr int max_c_calls = 200;
   lua_Debug unused;
@@ -288,6 +293,8 @@ void sandbox::spend(lua_State* lua, std::uint64_t gas) {
 
 void sandbox::stop(lua_State* lua, stop_reason why) {
   if (stop_ == stop_reason::none) stop_ = why;
+  // The reason is in `stop_`, so the value of the error does not matter. A pointer needs no
+  // memory, of which the run may have none left.
   lua_pushlightuserdata(lua, this);
   lua_error(lua);
   std::abort(); // lua_error does not return
@@ -362,6 +369,8 @@ void sandbox::seal(const run_limits& limits) {
   TALLYMESH_INVARIANT(lua_ != nullptr && reading_);
   lua_gc(lua_, LUA_GCCOLLECT);
   lua_gc(lua_, LUA_GCSTOP);
+  // The hook is set already. Setting it again resets its counter, so that each run begins with
+  // a whole period of instructions.
   lua_sethook(lua_, &on_hook, LUA_MASKCOUNT, instructions_between_counts);
   measure_saved();
   reading_ = false;
@@ -407,6 +416,7 @@ sandbox::run_end sandbox::run_sealed(std::uint64_t gas,
                       || status == LUA_ERRERR);
   // Lua may have continued without the memory that it was refused.
   if (status == LUA_ERRMEM || exhausted_) note_memory_error();
+  // LUA_ERRERR is a stack overflow while Lua handles another error.
   if (status == LUA_ERRERR && stop_ == stop_reason::none) stop_ = stop_reason::depth;
   run_end end;
   end.done = status == LUA_OK && stop_ == stop_reason::none;
@@ -437,8 +447,9 @@ std::size_t number_if_compiling(const char* text, void* into) {
   return compiling ? number_of_text(text, into) : 0;
 }
 
-// Lua calls strcoll once for each zero byte in the strings that it compares. Gas does not
-// cover so many calls, so the linker substitutes this faster function.
+// Lua calls strcoll once for each zero byte in the strings that it compares. Gas does not cover
+// so many calls, so the linker substitutes this faster function. Between two zero bytes in a
+// row, both pieces are empty, and it saves even the call of strcmp.
 extern "C" int __wrap_strcoll(const char* a, const char* b);
 int __wrap_strcoll(const char* a, const char* b) {
   return (*a | *b) == 0 ? 0 : std::strcmp(a, b);

@@ -154,7 +154,8 @@ static std::string order_of_texts() {
 
 /// Whether code_check understands the bytecode.
 static bool faults_are_found() {
-  // Each source comes with the line of its fault, or with 0 if it has none.
+  // Each source comes with the line of its fault, or with 0 if it has none. The assignment to
+  // `x` is no fault here, because `x` belongs to the chunk that is checked.
   static constexpr std::pair<const char*, int> samples[] = {
       {"return 1 + 2 // 3 % 4", 0},
       {"local a = ...\nreturn a / 2", 2},
@@ -179,7 +180,7 @@ static bool faults_are_found() {
       all_found = all_found && (fault ? fault->line : 0) == line;
       lua_pop(lua, 1);
     }
-    // The inner function assigns to a variable outside it.
+    // If the inner function is checked alone, the same assignment is to a variable outside it.
     static constexpr char outward[] = "local x = 1\nreturn function()\nx = 2 end";
     sandbox::compile(lua, outward, "@?");
     lua_call(lua, 0, 1);
@@ -204,6 +205,8 @@ static bool texts_stay_texts() {
 }
 
 static result<void> examine_lua() {
+  // `lua_ident` comes from the linked library, and LUA_RELEASE from its header. The space keeps
+  // "5.4.4" from matching the start of a longer number.
   const std::string_view linked = lua_ident;
   if (linked.find(LUA_RELEASE " ") == std::string_view::npos
       || std::string_view(LUA_RELEASE) != "Lua 5.4.4")

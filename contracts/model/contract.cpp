@@ -54,6 +54,8 @@ const table* contract::find_table(std::string_view sought) const {
   return find_named(tables, sought);
 }
 
+/// When a contract acts, `actor` can still have the roles of the author. They do not count
+/// then.
 static bool has_needed_role(const grantee& grantee, const actor& actor) {
   return grantee.role.empty() || (actor.contract.empty() && actor.has_role(grantee.role));
 }
@@ -236,7 +238,9 @@ field decimal_field(int precision, int scale) {
   return type;
 }
 
-/// The number of digits of a decimal whose limits are -99…9 and 99…9. 0 for any other type.
+/// The number of digits of a decimal whose limits are -99…9 and 99…9, so that it can be written
+/// with `precision`. 0 for any other type, and if there are fewer digits than decimals, which
+/// `precision` does not allow.
 static std::size_t precision_of(const field& type) {
   const auto digits = std::to_string(type.max);
   const bool is_precision_limit = type.kind == field_kind::decimal
@@ -301,6 +305,7 @@ static std::string options_text(const field& field) {
 }
 
 std::string field::type_text() const {
+  // In the order of field_kind. A contract file writes a long decimal as "decimal", too.
   static constexpr std::string_view names[] = {
       "text",           "int64",   "decimal", "bool",    "bytes", "one_of", "date", "datetime",
       "local_datetime", "decimal", "float32", "float64", "uuid",  "json",   "list", "record"};

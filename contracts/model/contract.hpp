@@ -53,8 +53,8 @@ struct field {
   /// Of a record: ascending by name. Of a list: one, the type of its elements.
   std::vector<field> members = {};
   std::uint16_t place = 0; ///< among its siblings in the contract file, from 0
-  /// Rows and operations on the chain have a ciphertext, and all else describes the clear
-  /// value.
+  /// Rows and operations on the chain have a ciphertext in place of the value. The other
+  /// members, such as `kind` and `max`, describe the clear value.
   bool is_encrypted = false;
   value default_value = {}; ///< for a new row that leaves the field out; null: none
   /// An amount of money has one of these: its currency, or the field that holds the currency.
@@ -66,7 +66,8 @@ struct field {
 
   /// Whether it is declared without `optional`.
   bool needs_value() const { return !optional || is_required; }
-  /// Whether an empty text in a file or a URL stands for no value.
+  /// Whether an empty text in a file or a URL stands for no value. In a required personal field
+  /// of text or bytes it does not: that field is `optional` only so that it can be anonymised.
   bool takes_blank_as_null() const {
     return optional
            && !(is_required && (kind == field_kind::text || kind == field_kind::bytes));
@@ -94,7 +95,9 @@ struct field {
 
 constexpr int max_short_digits = 18, max_long_digits = 38;
 
-/// decimal{precision=…, scale=…}. `scale` <= `precision` <= max_long_digits.
+/// decimal{precision=…, scale=…}. `scale` <= `precision` <= max_long_digits. Up to
+/// max_short_digits, the units fit into 64 bits, and the result is a `decimal` with the limits
+/// -99…9 and 99…9. With more digits it is a `long_decimal`.
 field decimal_field(int precision, int scale);
 
 /// `fields`: ascending by name. Null if none has this name.
@@ -181,7 +184,8 @@ struct row_conversion {
   block_height until = UINT64_MAX; ///< the block with the last step
   bool migrates = false;           ///< the function in `migrate` applies
 
-  /// For a row with this last change, as it was after the block at `height`.
+  /// Whether a row with this last change must be converted, if it is read as it was after the
+  /// block at `height`.
   bool applies_to(change_place last, block_height height) const {
     return last < since && height >= since.height && (until == UINT64_MAX || height < until);
   }

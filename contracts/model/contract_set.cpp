@@ -18,6 +18,7 @@ static const std::string* unknown_party(const mesh_facts& mesh, const grantee& g
 }
 
 static result<void> check_grantees(const mesh_facts& mesh, const contract& declared) {
+  // `for_each_rights` cannot be stopped, so the remaining entries are skipped after an error.
   result<void> checked;
   for_each_rights(declared, [&](const std::string& subject, const std::vector<grantee>& list) {
     for (const auto& grantee : list)
@@ -155,6 +156,8 @@ static std::optional<std::string> beyond_rights(const contract_set& rules,
       const bool writes = can_write
                           && (is_running || may_store(table, code) || may_delete(table, code)
                               || may_erase(table, code) || may_distribute(table, code));
+      // Whether the code can learn what this list protects, although the account is not in it.
+      // Code that writes a table learns about it without any right to read.
       const auto only_for_code = [&](const std::vector<grantee>& list) {
         return (is_running || writes || covered(list, code)) && !covered(list, account);
       };
@@ -176,8 +179,9 @@ static std::optional<std::string> beyond_rights(const contract_set& rules,
   return std::nullopt;
 }
 
-/// All contracts that this one can call, directly or through others. Their actions return
-/// values to it. Built-in ones return nothing.
+/// This contract, and then all that it can call, directly or through others. Their actions
+/// return values to it, so it can learn what they may read. Built-in contracts are left out,
+/// because their actions return nothing.
 static std::vector<std::string_view> callable_from(const contract_set& rules,
                                                    std::string_view name) {
   std::vector<std::string_view> callable{name};

@@ -39,7 +39,8 @@ bool mesh_facts::seal_if_ready() {
   }
   const auto size = next.voters.size();
   constexpr std::size_t min_fault_tolerant_voters = 4;
-  // S19.3: after a recovery, two or three voters can stay as many, or grow one by one.
+  // S19.3: a set needs four voters, with two exceptions. A single voter can stay alone. Two or
+  // three, as a recovery can leave them, can stay as many or grow one by one.
   const bool may_be_few = voters() == 1 ? size == 1 : size >= voters();
   if ((size < min_fault_tolerant_voters && !may_be_few) || size > limits::max_nodes)
     return false;
@@ -79,6 +80,8 @@ void mesh_facts::recover(const voter_set& next) {
       member.role = node_role::candidate;
     }
   }
+  // `newest` may have been sealed with a new VM, and never have come into force. The decision
+  // for that VM must not be lost with it. So it is pending again, unless `next` has this VM.
   if (!next_vm) next_vm = newest.vm;
   if (next_vm == next.vm) next_vm.reset();
   newest = next;
@@ -88,6 +91,7 @@ std::optional<node_index> mesh_facts::index_of(std::string_view party_name) cons
   if (names)
     if (const auto at = names->numbers.find(party_name); at != names->numbers.end())
       return at->second;
+  // Parties that were added after `index_names` are not in the index.
   for (auto i = names ? names->parties : 0; i < parties.size(); ++i)
     if (parties[i].name == party_name) return static_cast<node_index>(i);
   return std::nullopt;

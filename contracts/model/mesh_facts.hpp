@@ -68,7 +68,8 @@ enum class node_role : std::uint8_t {
 };
 std::string_view to_string(node_role role);
 
-/// Whether a party can have this name. In lists of rights, "level1" or "anyone" mean others.
+/// Whether a party can have this name. Words such as "level1" or "anyone" are excluded, because
+/// they have another meaning in lists of rights.
 bool is_party_name(std::string_view name);
 
 /// The contracts in which a party with `must_sign` signs, although others need not.

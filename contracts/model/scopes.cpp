@@ -63,6 +63,7 @@ bool scope_set::allows(permission kind, std::string_view contract) const {
   if (contract.empty()
       || (kind == permission::read && std::ranges::count(always_readable, contract) > 0))
     return std::ranges::any_of(by_contract_, grants_permission);
+  // An account that may settle in any contract may also read the tables of `settlement`.
   if (kind == permission::read && contract == "settlement" && allows(permission::settle))
     return true;
   const auto found = by_contract_.find(contract);
@@ -70,7 +71,8 @@ bool scope_set::allows(permission kind, std::string_view contract) const {
 }
 
 bool scope_set::includes(const account_scope& part) const {
-  // For `allows`, an empty contract means any contract. Here it means all of them.
+  // For `allows`, an empty contract means any contract. Here it means all of them. `metrics` is
+  // the exception: it concerns no contract, so a scope for a single contract includes it, too.
   if (part.contract.empty() && part.kind != permission::metrics)
     return (everywhere_ & bits_including(part.kind)) != 0;
   return allows(part.kind, part.contract);

@@ -50,7 +50,8 @@ public:
   void add(const account_scope& added);
   /// "write" also removes "write:crm". False if nothing was removed.
   bool remove(const account_scope& removed);
-  /// As they were added, without those that they include.
+  /// The scopes that were added. A scope that is only included in another one, as "read" is in
+  /// "write", is not listed.
   std::vector<std::string> texts() const;
   std::size_t named_contracts() const { return by_contract_.size(); }
 

@@ -38,7 +38,9 @@ bool table_change::has_other_entries(bytes_view key, change_place last) const {
 
 // --- comparing declarations
 
-/// Whether a value of `before` can be stored differently in `after`.
+/// Whether a value of `before` can be stored differently in `after`, in a row or in a key. A
+/// long decimal or a float stays the same text if its field becomes a text, but its key
+/// changes, because it no longer sorts as a number.
 static bool is_encoded_anew(const field& before, const field& after) {
   return (after.kind == field_kind::decimal || after.has_canonical_text()
           || before.kind == field_kind::long_decimal || before.is_float())
@@ -64,7 +66,8 @@ static bool takes_over_values(const table& before, const table& after, const fie
   });
 }
 
-/// Whether these fields give the same keys in both tables.
+/// Whether these fields give the same keys in both tables. `optional` matters, because it puts
+/// a mark before the value in the key.
 static bool has_same_keys(const table& before, const field_numbers& old_fields,
                           const table& after, const field_numbers& new_fields) {
   return std::ranges::equal(old_fields, new_fields, [&](field_number i, field_number k) {
@@ -126,6 +129,8 @@ static void assign_slots(const table& before, table& after, bool migrates) {
   after.slots.clear();
   std::uint8_t free_slot = 0;
   for (const auto& index : after.indexes) {
+    // A migration can change any value, so it keeps no index, not even one over the same
+    // fields.
     const auto same = std::ranges::find_if(before.indexes, [&](const field_numbers& old) {
       return !migrates && has_same_keys(before, old, after, index);
     });
@@ -173,6 +178,7 @@ static table_plan plan_for(const table& before, const table& after, bool migrate
   table_plan plan{&before, &after, migrates};
   plan.converts = migrates || converts_rows(before, after);
   plan.checks_values = plan.converts || !accepts_all_rows(before, after);
+  // Even a `check` that stays the same has not seen the rows in their converted form.
   plan.checks_constraints =
       has_new_constraints(before, after) || (plan.converts && after.has_check);
   plan.added = indexes_only_in(after, before);
@@ -195,6 +201,8 @@ contract_entry version_during(const contract_change& change) {
   entry.change = std::make_shared<const contract_change>(change);
   for (auto& plan : plans_for(change.before->declared, change.after->declared)) {
     if (!plan.has_work(change.phase)) continue;
+    // The table is always found: only `after` can lack it, and a removed table has no work in
+    // the phase finishing, in which `after` is in force.
     auto& table = *std::ranges::find(entry.declared.tables, plan.before->name, &table::name);
     table.change = std::make_shared<const table_change>(table_change{change, std::move(plan)});
   }

@@ -32,11 +32,13 @@ bool has_digits(int128 units, std::int64_t max_digits) {
 template <class Float>
 std::optional<Float> float_from_text(std::string_view text) {
   constexpr std::size_t max_bytes = 1100; // all digits of the smallest double
+  // from_chars takes no plus sign, so we remove it, unless that would make "+-1" valid.
   if (text.starts_with('+') && !text.starts_with("+-")) text.remove_prefix(1);
   if (text.size() > max_bytes || text.ends_with(')')) return std::nullopt; // nan(payload)
   Float number = 0;
   const auto [end, failure] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (failure != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  // "nan" and "-nan" have different bits. They are one value here, and must get the same key.
   return std::isnan(number) ? std::numeric_limits<Float>::quiet_NaN() : number;
 }
 
@@ -89,6 +91,9 @@ public:
 
   bool is_valid() {
     std::string closers; // of the open arrays and objects
+    // Each round reads the start of one value. If that opens an array or an object with
+    // content, the next round reads its first value. Otherwise the value is complete, and the
+    // round goes on with the closing brackets and the comma after it.
     for (;;) {
       if (const bool is_object = take_token('{'); is_object || take('[')) {
         closers += is_object ? '}' : ']';
@@ -145,6 +150,7 @@ private:
 
   bool take_scalar() {
     if (take('"')) return take_rest_of_string();
+    // Letters come after '9', and all characters that can begin a number do not.
     if (!rest_.empty() && rest_.front() > '9')
       return take_word("true") || take_word("false") || take_word("null");
     take('-');
@@ -163,6 +169,7 @@ private:
       if (next != '\\' || take('"') || take('\\') || take('/') || take('b') || take('f')
           || take('n') || take('r') || take('t'))
         continue;
+      // The four digits are only checked here. The loop then takes them as ordinary characters.
       if (!take('u') || rest_.size() < 4 || !has_only(rest_.substr(0, 4), hex_digits))
         return false;
     }
@@ -197,6 +204,7 @@ std::optional<int128> units_from_text(std::string_view text, int scale) {
 std::string units_text(int128 units, int scale) {
   std::string reversed;
   auto rest = units < 0 ? -static_cast<uint128>(units) : static_cast<uint128>(units);
+  // Writes the digits from the last one, and at least one before the point, as in "0.05".
   for (int position = 0; rest > 0 || position <= scale; ++position, rest /= 10) {
     if (position == scale && scale > 0) reversed += '.';
     reversed += static_cast<char>('0' + rest % 10);
@@ -250,6 +258,8 @@ std::optional<std::string> take_ordered_number(const field& type, bytes_view& ra
   for (const auto byte : taken)
     ordered = ordered << 8 | byte;
   const auto bits = static_cast<std::uint64_t>(ordered);
+  // The key of a float32 also holds a double. It is written as a float64 at first, and the
+  // check below refuses it unless a float32 has exactly this value.
   const auto float_bits = (bits & float_sign) != 0 ? bits ^ float_sign : ~bits;
   const auto text =
       type.is_float()

@@ -115,6 +115,7 @@ std::string microseconds_text(std::int64_t us) {
 }
 
 std::string without_zero_microseconds(std::string text) {
+  // The last three decimals begin where a time with milliseconds has its "Z".
   constexpr auto start = datetime_bytes - 1;
   if (text.size() >= start + 3 && text.compare(start, 3, "000") == 0) text.erase(start, 3);
   return text;
@@ -125,6 +126,8 @@ std::string datetime_text(std::int64_t ms) {
 }
 
 std::optional<std::string> local_datetime_text(std::string_view text) {
+  // Reads and writes it as a time in UTC, and removes the "Z" again. A text that has an offset
+  // of its own is refused, because it then has two.
   auto as_utc = std::string(text) + 'Z';
   if (text.size() > day_form.size() && text[day_form.size()] == ' ')
     as_utc[day_form.size()] = 'T';

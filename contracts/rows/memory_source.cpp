@@ -5,6 +5,8 @@
 namespace tallymesh::contracts {
 
 key_range keys_with(bytes prefix, bool descending) {
+  // The range ends at the prefix with its last byte increased. A byte 0xFF cannot be increased,
+  // so the one before it is. If none is left, `end` is empty, which means no end.
   auto end = prefix;
   while (!end.empty() && end.back() == 0xFF)
     end.pop_back();

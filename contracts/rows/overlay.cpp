@@ -10,7 +10,8 @@ void overlay::begin_block(block_height height) {
   TALLYMESH_INVARIANT(journal_.empty() && changes_.changes.empty());
   height_ = height;
   change_bytes_ = 0;
-  // Growing lists would be copied and fragment the memory.
+  // A list that grows is copied again and again, which fragments the memory. So both lists
+  // begin with the size that they had in the previous block.
   changes_.changes.reserve(usual_.changes);
   changes_.indexes.reserve(usual_.indexes);
 }
@@ -83,7 +84,9 @@ held_row overlay::row(std::string_view table, const bytes& key,
 held_row overlay::locate_row(std::string_view table, const bytes& key,
                              const table_source& below, spot& at) {
   auto& changed = table_of(table);
-  // Imports have ascending keys, so a row often belongs where the last one was added.
+  // Imports have ascending keys, so a row often belongs where the last one was added. The last
+  // spot saves the search if it is still valid, is in this table, and the key lies between its
+  // row and the row before it.
   auto& next = last_.next_.row;
   const bool is_same_spot =
       last_.drops_ == drops_ && last_.next_.owner == &changed
@@ -136,6 +139,7 @@ void overlay::rows(std::string_view table, const key_range& range, const table_s
   const auto end = range.to.empty() ? changed->rows.end() : changed->rows.lower_bound(range.to);
   merge_cursor here(changed->rows.lower_bound(range.from), end, range.descending);
   const auto visit_here = [&] {
+    // A retired key is not visited, but still hides the same key of the source.
     return here.at()->second.is_retired || visit(here.at()->first, here.at()->second);
   };
   bool more = true;
@@ -263,6 +267,7 @@ void overlay::write(const table& table, bytes key, held_row before,
   const change_place here{height_, changes()};
   const bool is_spot_valid = near.drops_ == drops_;
   auto& rows = is_spot_valid ? *near.next_.owner : table_of(table.full_name);
+  // `emplace_hint` does not say whether the key was there already, so we compare the sizes.
   const auto rows_before = rows.rows.size();
   const auto at = rows.rows.emplace_hint(
       is_spot_valid ? near.next_.row : rows.rows.lower_bound(key), std::piecewise_construct,
@@ -279,6 +284,7 @@ void overlay::write(const table& table, bytes key, held_row before,
 }
 
 void overlay::attribute_write(std::string_view account, node_index home) {
+  // A run with `values` belongs to the one change of a migration, so it is never continued.
   const auto* run = authors_.empty() ? nullptr : &authors_.back();
   if (run == nullptr || run->values || run->author.home != home || run->author.name != account)
     authors_.push_back({changes() - 1, {std::string(account), home}, std::nullopt});
@@ -309,6 +315,8 @@ void overlay::continue_row(change_place created) {
 authorship overlay::authorship_of(change_place changed, const table_source& below) const {
   const auto block = std::ranges::find(blocks_, changed.height, &ended_block::height);
   if (changed.height != height_ && block == blocks_.end()) return below.authorship_of(changed);
+  // The change is in an ended block, or else in the current one. Its run is the last one that
+  // begins at or before it.
   const auto& runs = block == blocks_.end() ? authors_ : block->authors;
   const auto next = std::ranges::upper_bound(runs, changed.index, {}, &author_run::first);
   if (next == runs.begin()) return {{}, changed};
@@ -320,6 +328,9 @@ void overlay::rewind(mark_t to) {
   while (journal_.size() > to.writes) {
     auto& last = journal_.back();
     auto& change = changes_.changes.back();
+    // The change has what the overlay held before it, with two gaps that do no harm. A deleted
+    // row loses its `created`, which is read only for rows that exist. And `is_retired` cannot
+    // have been set, because a retired key is never written again.
     if (last.fresh)
       drop(last.at);
     else

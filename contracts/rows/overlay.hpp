@@ -83,7 +83,7 @@ public:
                const table_source& below, const table_source::entry_visitor& visit,
                const skip_visitor& skipped);
 
-  /// `before` comes from `row` or `locate_row`.
+  /// `before` comes from `row` or `locate_row`. Without `after`, the row is deleted.
   void write(const table& table, bytes key, held_row before, std::optional<shared_bytes> after,
              std::uint32_t position, const spot& near = {});
   /// These say who has made the last write: the author of its operation, or a migration.
@@ -137,7 +137,7 @@ private:
 public:
   class spot {
   public:
-    spot() : next_{}, drops_(0) {} ///< nowhere
+    spot() : next_{}, drops_(0) {} ///< never valid, since overlay::drops_ begins at 1
 
   private:
     friend overlay;

@@ -89,6 +89,9 @@ static result<std::int64_t, refusal> convert_decimal(const field& field,
   return number->units;
 }
 
+/// For fields with a canonical text. A float or a long decimal can also be given as a number.
+/// Any other value that is no text is treated as the empty text, which none of these types
+/// accepts.
 static result<value, refusal> convert_to_text(const field& field, const given_value& input) {
   const bool is_number = field.is_float() || field.kind == field_kind::long_decimal;
   std::string digits;
@@ -190,6 +193,9 @@ std::optional<value> sum_of(const field& field, const value& left, const value& 
 }
 
 void rename_fields(const name_map& new_names, value_map& row) {
+  // The map is sorted by name, so a renamed field moves, and position `i` is looked at again.
+  // No field is renamed twice, because the parser allows as old names only those that no field
+  // has.
   for (std::size_t i = 0; !new_names.empty() && i < row.size();) {
     const auto renamed = new_names.find(row[i].first);
     if (renamed == new_names.end() || find(row, renamed->second) != nullptr) {
@@ -207,13 +213,13 @@ std::size_t max_content_bytes(const field& field) {
   switch (field.kind) {
   case field_kind::text:
   case field_kind::json:
-    return 4 * static_cast<std::size_t>(field.max);
+    return 4 * static_cast<std::size_t>(field.max); // characters of up to four bytes
   case field_kind::bytes:
     return static_cast<std::size_t>(field.max);
   case field_kind::one_of:
     return limits::max_name_bytes;
   case field_kind::long_decimal:
-    return static_cast<std::size_t>(field.max) + 3; // "-0."
+    return static_cast<std::size_t>(field.max) + 3; // the digits, and "-0." before them
   case field_kind::uuid:
     return uuid_bytes;
   default:
@@ -379,6 +385,8 @@ result<void, refusal> row_merge::take_given(const field& declared, forms& form) 
     if (!declared.optional) return refuse(outcome::missing_field, declared.name);
     return {};
   }
+  // An encrypted field has the kind of its clear value, but is given as a ciphertext. So the
+  // conversions leave it out.
   if (declared.kind == field_kind::decimal && !declared.is_encrypted) {
     TALLYMESH_TRY(form.units, convert_decimal(declared, *form.given));
     form.origin = source::converted;
@@ -410,7 +418,8 @@ void row_merge::count(const field& declared, const forms& form) {
 }
 
 /// Fills `forms_` with the old and the given value of each declared field. That takes one pass,
-/// since declared, given and stored fields are all sorted by name.
+/// since declared, given and stored fields are all sorted by name. A given name that is not
+/// declared never matches, so `next` stays at it until it is reported.
 result<void, refusal> row_merge::gather(given_row input,
                                         const std::optional<shared_bytes>& before) {
   auto next = input.begin();
@@ -446,6 +455,7 @@ result<void, refusal> row_merge::gather(given_row input,
     }
     count(declared, form);
   }
+  // Stored fields that sort after the last declared one are dropped, too.
   if (stored.at() != nullptr) same_offsets_ = false;
   if (next != input.end()) return refuse(outcome::unknown_field, next->name);
   return {};
@@ -536,6 +546,8 @@ static bool has_escapable(bytes_view raw) {
   for (; raw.size() >= sizeof ones; raw = raw.subspan(sizeof ones)) {
     std::uint64_t eight = 0;
     std::memcpy(&eight, raw.data(), sizeof eight);
+    // Subtracting 2 sets the highest bit of a byte that is 0 or 1. `~eight` leaves out the
+    // bytes in which that bit was set already.
     if (((eight - 2 * ones) & ~eight & highest) != 0) return true;
   }
   return std::any_of(raw.begin(), raw.end(), [](std::uint8_t byte) { return byte <= escape; });
@@ -681,7 +693,9 @@ bytes index_key(const table& table, std::span<const field_number> index, const r
       table, index, [&](field_number number) { return row.find(table.fields[number].name); }));
 }
 
-/// The maximum size of a field in a key. Escaping doubles bytes.
+/// The maximum size of a field in a key. Escaping doubles the bytes 0 and 1. A text needs no
+/// extra room for that, because `max_content_bytes` allows four bytes for each of its
+/// characters.
 static std::size_t widest_key_bytes(const field& field) {
   constexpr std::size_t mark_bytes = 1, terminator_bytes = 1;
   if (field.kind == field_kind::long_decimal) return mark_bytes + sizeof(int128);
@@ -702,7 +716,9 @@ bool is_wide_index(const table& table, std::span<const field_number> index) {
 /// bytes. A range query would have to skip any number of such entries without charging gas.
 result<void, refusal> row_merge::check_width() const {
   for (const auto& index : table_.indexes) {
-    std::size_t max_bytes = 0; // if every byte is escaped
+    // Most keys are far below the limit, so we build one only if an estimate exceeds it. The
+    // estimate doubles each byte, as escaping could, and adds the mark and the terminator.
+    std::size_t max_bytes = 0;
     for (const auto number : index)
       max_bytes += 2 * forms_[number].after.size() + 2;
     if (max_bytes <= limits::max_ordered_index_key_bytes) continue;

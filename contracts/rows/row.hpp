@@ -35,7 +35,8 @@ result<void, refusal> convert_in_place(const field& field, value& given);
 /// The same for what an operation on the chain gives: an encrypted field takes a ciphertext.
 result<value, refusal> convert_stored(const field& field, const value& given);
 
-/// The type of what a store adds to the field: the same without limits.
+/// The type of the number that a store can add to this field. It has the scale of the field,
+/// but not its limits.
 field addend_of(const field& field);
 
 /// `left` plus `sign` times `right`, as a value of addend_of(field). Null counts as 0. Nothing
@@ -154,7 +155,8 @@ std::vector<std::string> key_parts(std::string_view key, std::size_t max_parts =
 /// Adds a part to a key that key_parts can split.
 void append_key_part(std::string& key, bool is_first, std::string_view part);
 
-/// Whether a stored row has these fields, which come from `merge`. It can also have a salt.
+/// Whether a stored row has exactly these fields, which come from `merge`. The stored row can
+/// end with a salt, which `fields` lacks, so only its start is compared.
 inline bool has_same_fields(bytes_view stored, bytes_view fields) {
   return as_text(stored).starts_with(as_text(fields)); // no map is the start of another one
 }

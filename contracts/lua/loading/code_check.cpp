@@ -162,6 +162,7 @@ private:
     }
   }
   int number() { return static_cast<int>(count()); }
+  /// A dump has the length of a string plus one, so that 0 can mean no string.
   std::string text() {
     const auto size = count();
     return size == 0 ? std::string() : std::string(take(size - 1));
@@ -234,6 +235,8 @@ const char* float_in(const function_code& function, std::uint32_t instruction) {
 }
 
 /// Whether upvalue `index` of the last function in `path` is a variable outside the first one.
+/// `path` has nested functions, the outermost first. An upvalue is either a local variable of
+/// the function around it, or one of the upvalues of that function, which we then follow.
 bool is_outside(const std::vector<const function_code*>& path, std::size_t index) {
   for (auto at = path.size(); at-- > 0;) {
     const auto& variable = path[at]->upvalues[index];
@@ -285,22 +288,26 @@ using registers = std::bitset<256>;
 
 registers registers_below(std::uint32_t end) { return ~(~registers() << end); }
 
+/// Whether the instruction is taken to write its register A. Stores into tables and upvalues,
+/// comparisons and jumps do not.
 bool writes_register(std::uint32_t op) {
   return !(op == op_setupval || (op >= op_settabup && op <= op_setfield)
            || (op >= op_mmbin && op <= op_mmbink) || (op >= op_close && op <= op_test)
            || op == op_extraarg);
 }
 
-/// Where the jump at `at` leads.
+/// Where the jump at `at` leads. Its offset counts from the next instruction, and is stored
+/// with `zero_offset` added, so that it needs no sign.
 std::size_t jump_target(const function_code& function, std::size_t at) {
   constexpr std::uint32_t zero_offset = (1 << 24) - 1;
   return at + 1 + (function.code[at] >> 7) - zero_offset;
 }
 
-/// Finds the registers that certainly hold an integer, or a text that looks like a number, such
-/// as the one into which a function loads `nothing` after `local nothing = 0`. A contract is
-/// refused on this evidence, so it must never be wrong. The tracker therefore forgets all where
-/// two paths of the code join, and trusts no variable that an inner function could assign to.
+/// Finds the registers that certainly hold an integer, or a text that looks like a number.
+/// After `local zero = 0`, for example, `row.amount == zero` compares with such a register. A
+/// contract is refused on this evidence, so it must never be wrong. The tracker therefore
+/// forgets everything where two paths of the code join, and trusts no variable that an inner
+/// function could assign to.
 class number_tracker {
 public:
   number_tracker(const function_code& function, const upvalue_set& number_upvalues)
@@ -308,6 +315,8 @@ public:
     for (std::size_t at = 0; at < function.code.size(); ++at) {
       const auto op = opcode_of(function.code[at]);
       if (op == op_jmp) joins_.insert(jump_target(function, at));
+      // The body of a `for` loop, and the code after the loop, begin behind such an
+      // instruction.
       if (op >= op_forloop && op <= op_tforloop) joins_.insert(at + 1);
     }
     for (const auto& inner : function.inner)
@@ -323,6 +332,7 @@ public:
     const auto op = opcode_of(instruction), a = operand_a(instruction);
     if (writes_register(op)) {
       const bool is_number = yields_number(instruction) && !captured_[a];
+      // These can write all registers from `a` on.
       if (op == op_loadnil || op >= op_call) numbers_ &= registers_below(a);
       numbers_[a] = is_number;
     }
@@ -344,7 +354,8 @@ private:
   registers numbers_;
 };
 
-/// The upvalues of `inner` that hold numbers, if `outer` has those of the function around it.
+/// The upvalues of `inner` that hold numbers. `outer` has those of the function around it. Only
+/// these count: a local variable of that function can get another value later.
 upvalue_set inherited_numbers(const function_code& inner, const upvalue_set& outer) {
   upvalue_set numbers;
   for (std::size_t i = 0; i < inner.upvalues.size(); ++i)
@@ -403,6 +414,8 @@ private:
     if (jumps_if_nil) carried[operand_a(before)] = false;
     if (const auto target = jump_target(function_, at); target > at)
       jump_targets_[target] |= carried;
+    // After an unconditional jump, the next instruction is reached only by other jumps. It gets
+    // its decimals from them, in `advance`.
     if (op < op_eq || op > op_testset) decimals_.reset();
   }
 
@@ -506,6 +519,7 @@ void measure_naming(const function_code& function, chunk_report& report) {
       return;
     }
     if (writes_register(op)) terms[operand_a(instruction)] = count;
+    // Each term makes Lua read the function up to this instruction at most.
     report.naming_steps = std::max(report.naming_steps, count * (at + 1));
   }
 }
@@ -515,8 +529,7 @@ void measure_naming(const function_code& function, chunk_report& report) {
 /// - `t[a < b]`, if `t` is a variable of an outer function. The load of `t` then comes directly
 ///   before the instruction that yields false.
 /// - `1000 ~ (a or b)` and the other bitwise operators, once a function has so many constants
-/// that
-///   1000 needs a register.
+///   that 1000 needs a register.
 std::optional<code_fault> find_skipped_load(const function_code& function) {
   constexpr std::size_t max_operand_constants = 255;
   const auto& code = function.code;

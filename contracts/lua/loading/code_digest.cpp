@@ -25,6 +25,8 @@ public:
     if (const auto text = scalar_text()) return add(*text);
     const int type = lua_type(lua_, -1);
     if (depth == max_depth || (type != LUA_TTABLE && type != LUA_TFUNCTION)) return false;
+    // A table or function that occurs again, as in a cycle, is described by the number of its
+    // first visit. Its address would differ between two versions of the file.
     const auto [numbered, is_new] = seen_.try_emplace(lua_topointer(lua_, -1), seen_.size());
     if (!is_new) return add("seen " + std::to_string(numbered->second));
     return type == LUA_TTABLE ? add_table(depth) : add_function(depth);
@@ -61,7 +63,10 @@ private:
   bool add_table(int depth) {
     push_content(lua_, -1);
     const int content = lua_gettop(lua_);
-    // Lua's order of keys is not the same everywhere, so giving up here uses the whole budget.
+    // We give up at a key that is neither a text nor an integer. How much of the budget is
+    // spent by then depends on the order in which Lua lists the keys. What is left decides
+    // whether later functions get a digest, and must be the same at all nodes. So we spend all
+    // of it.
     std::set<std::variant<lua_Integer, std::string>> keys;
     for (lua_pushnil(lua_); lua_next(lua_, content) != 0;) {
       lua_pop(lua_, 1);
@@ -98,6 +103,7 @@ private:
       if (!spend(dumped.size()) || !add(code_without_place(dumped))) return false;
     }
     for (int i = 1; const char* name = lua_getupvalue(lua_, -1, i); ++i) {
+      // The globals are frozen before the file runs, so they are the same for all files.
       const bool is_globals =
           name == std::string_view("_ENV") && lua_istable(lua_, -1) && is_frozen(lua_, -1);
       const bool is_added = is_globals ? add("globals") : add_value(depth + 1);

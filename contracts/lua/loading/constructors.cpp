@@ -48,6 +48,8 @@ std::string printable(std::string text, std::size_t max_bytes) {
 
 std::string in_quotes(std::string_view raw) {
   const bool cut = raw.size() > limits::max_name_bytes;
+  // The first cut only avoids copying a long text. It keeps a whole character more than is
+  // shown, so that `printable` makes the last cut, and does not split one.
   return '"'
          + printable(std::string(raw.substr(0, limits::max_name_bytes + 4)),
                      limits::max_name_bytes)
@@ -108,6 +110,7 @@ static int make_type(lua_State* lua, field field) {
     fail_at_line(lua, "the file makes too many types; make one and use it for several fields");
   types.choices += count_parts(field);
   check_parts(lua, types.choices);
+  // Lua gets only the position of the type in `types.all`, which `type_at` looks up.
   const auto number = static_cast<std::uint32_t>(types.all.size());
   types.all.push_back(std::move(field));
   *static_cast<std::uint32_t*>(lua_newuserdatauv(lua, sizeof number, 0)) = number;
@@ -349,7 +352,8 @@ static int make_one_of(lua_State* lua) {
 std::optional<field> type_at(lua_State* lua, int at, const made_types& types) {
   if (const void* boxed = luaL_testudata(lua, at, type_metatable))
     return types.all[*static_cast<const std::uint32_t*>(boxed)];
-  // These need no options, so the bare word will do.
+  // These types need no options, so a file may write `bool` for `bool{}`. The value is then the
+  // constructor itself.
   const auto function = lua_tocfunction(lua, at);
   if (function == &make_bool) return field{.kind = field_kind::boolean};
   if (function == &make_date) return field{.kind = field_kind::date};
@@ -375,7 +379,8 @@ static int make_entry(lua_State* lua, const char* first, const char* second) {
 
 static int make_encrypted(lua_State* lua) {
   check_reading(lua);
-  // `type_at` would copy a type that a constructor has made, which can be large.
+  // We only need to know whether this is a type. `type_at` would copy one that a constructor
+  // has made, which can be large, so it is asked only about bare words such as `bool`.
   const bool is_type =
       luaL_testudata(lua, 1, type_metatable) != nullptr || type_at(lua, 1, types_of(lua));
   if (lua_gettop(lua) != 2 || !is_type || !lua_istable(lua, 2))
@@ -403,6 +408,8 @@ static bool is_encrypted_at(lua_State* lua, int at) {
 
 static int make_optional(lua_State* lua) {
   check_reading(lua);
+  // encrypted(…) is a plain table and no type yet, so it is wrapped as { optional = … } for the
+  // parser. There is no second argument, so the empty name gets no entry.
   if (lua_gettop(lua) == 1 && is_encrypted_at(lua, 1)) return make_entry(lua, "optional", "");
   auto field = lua_gettop(lua) == 1 ? type_at(lua, 1, types_of(lua)) : std::nullopt;
   if (!field) fail_at_line(lua, "optional takes one type: write optional(text{max=64})");
@@ -595,6 +602,7 @@ void open_constructors(lua_State* lua, made_types& types) {
   lua_pushlightuserdata(lua, &types);
   luaL_setfuncs(lua, constructors, 1);
   open_library(lua);
+  // Names that the globals lack go to `further_name`, with a table of the further constructors.
   lua_createtable(lua, 0, 1);
   lua_newtable(lua);
   lua_pushlightuserdata(lua, &types);
@@ -603,6 +611,8 @@ void open_constructors(lua_State* lua, made_types& types) {
   lua_setfield(lua, -2, "__index");
   lua_setmetatable(lua, -2);
   freeze(lua, -1);
+  // `freeze` has given the globals a new metatable. An assignment to a global is usually a
+  // forgotten `local`, so it gets a message of its own.
   lua_getmetatable(lua, -1);
   lua_pushcfunction(lua, &refuse_global);
   lua_setfield(lua, -2, "__newindex");

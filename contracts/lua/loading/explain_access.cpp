@@ -101,7 +101,8 @@ public:
   std::vector<explained_right> take() { return std::move(all_); }
 
 private:
-  /// Prefers the entry that gives the most.
+  /// The entry that gives the right, or null. One that gives it outright is preferred to one
+  /// that gives it only for some values, or only to the author.
   const grantee* granting(const std::vector<grantee>& list, const value_map& row) const {
     for (const auto& each : list)
       if (covers(each, actor_, row)) return &each;

@@ -119,7 +119,7 @@ private:
   struct rights_of {
     const std::vector<field>& fields; ///< or parameters
     table* declared = nullptr;        ///< null for an action
-    bool author_too = false;
+    bool author_too = false;          ///< the list may have "author"
   };
   std::vector<grantee> read_grantees(const std::string& path, const rights_of& subject);
   void read_entry(const std::string& path, const rights_of& subject, grantee entry,
@@ -214,6 +214,8 @@ void declaration_parser::if_encrypted(const char* constructor,
     if (is_match) inspect(is_optional);
     return is_match;
   };
+  // optional(encrypted(…)) is a table that has the inner one under "optional"; see
+  // make_optional.
   if (visit(/*is_optional=*/false) || !lua_istable(lua_, -1)) return;
   with("optional", [&] { visit(/*is_optional=*/true); });
 }
@@ -501,6 +503,8 @@ party_map declaration_parser::read_node_map(const std::string& path, const field
       key = value(std::int64_t{lua_tointeger(lua_, -2)});
     else if (lua_type(lua_, -2) == LUA_TSTRING)
       key = value(std::string(text_at(lua_, -2).substr(0, limits::max_row_key_bytes + 1)));
+    // A long text was cut so that it is not copied whole, but is still too long here. A key of
+    // any other type has stayed null, which `convert` refuses.
     if (key.to_text().size() >= limits::max_row_key_bytes || !convert(owner, key))
       fail(path, "party_in maps " + in_quotes(key.to_text()) + ", which is no value of "
                      + owner.name + ", " + owner.type_text()
@@ -573,6 +577,8 @@ void declaration_parser::read_entry(const std::string& path, const rights_of& su
     fail(path, in_quotes(*role) + " is no role: use a-z, 0-9 and -, a letter first");
   entry.role = *role;
   with("of", [&] {
+    // The role is for one entry, or for a list of them. party_in(…) is a table, too, but has
+    // only names, so its length is 0.
     if (!lua_istable(lua_, -1) || lua_rawlen(lua_, -1) == 0)
       return read_entry(path, subject, entry, into);
     for (std::size_t i = 1, count = list_length(path, max_grantees, example); i <= count; ++i) {
@@ -762,6 +768,9 @@ table declaration_parser::read_table(const std::string& contract_name,
               "label",   "labels", "defaults", "counters", "append_only", "renamed", "aliases",
               "dropped", "sql",    "retire",   "personal"},
        example);
+  // The order of these steps matters, because many check against what earlier ones have read.
+  // For example, party_in needs the key, `migrate` needs `settles`, and `personal` needs the
+  // counters.
   table table{.name = name, .full_name = contract_name + "." + name};
   with("fields", [&] { table.fields = read_fields(path + ".fields"); });
   order_.apply(table.fields, name);
@@ -812,7 +821,8 @@ table declaration_parser::read_table(const std::string& contract_name,
   if (!table.is_dropped) return table;
   if (table.settles)
     fail(path, "a table that settles cannot be dropped, because debts refer to its rows");
-  // The erasers stay, because the rows of a dropped table can still be erased.
+  // The erasers stay, because the rows of a dropped table can still be erased. The references
+  // go, or these rows would keep the rows that they refer to from being deleted.
   table.readers = table.storers = table.deleters = table.distributors = {};
   table.references = {};
   return table;
@@ -1238,6 +1248,8 @@ static std::optional<std::size_t> find_zero_byte(std::string_view source) {
     if (source[i] != '\\') continue;
     ++i;
     if (i == source.size()) break;
+    // Lua has three escapes for a byte: up to three decimal digits, "x" with two hexadecimal
+    // ones, and "u{…}".
     const auto decimal = hex_digits_at(i, 3);
     const auto digits = decimal.substr(0, decimal.find_first_not_of("0123456789"));
     if (all_zeros(digits)) return i;
@@ -1293,6 +1305,8 @@ void name_file(std::string& text, std::string_view file) {
 }
 
 std::string shown_file_name(std::string_view file_name) {
+  // The first cut only avoids copying a long name. It leaves the last cut to `printable`, which
+  // does not split a character.
   return printable(std::string(file_name.substr(0, 250)), 240);
 }
 
@@ -1304,7 +1318,9 @@ static void collect_field_names(const std::vector<field>& fields, field_name_set
   }
 }
 
-/// The names that the contract gives only to decimals, in all its tables and actions.
+/// The names that the contract gives only to decimals, in all its tables and actions. The check
+/// of the code sees `x.amount` without knowing what `x` is, so it can rely on a name only if no
+/// field of another type has it.
 static field_name_set decimal_fields_of(const contract& declared) {
   field_name_set decimals, others{"height", "time"}; // those of ctx are integers
   for (const auto& table : declared.tables)
@@ -1322,6 +1338,7 @@ result<contract> read_file(sandbox& box, made_types& types, std::string_view sou
   const std::string file_name(file);
   TALLYMESH_CHECK(check_source(source, file_name, limits));
   contract parsed;
+  // The digest is that of the file as it was given, so it includes a byte order mark.
   const auto digest_of_file = hash(digest_kind::contract, as_bytes(source));
   static constexpr std::string_view byte_order_mark = "\xEF\xBB\xBF";
   if (source.starts_with(byte_order_mark)) source.remove_prefix(byte_order_mark.size());
@@ -1354,6 +1371,7 @@ result<contract> parse_metered(std::string_view source, std::uint64_t& gas) {
   sandbox box({});
   made_types types;
   auto declared = read_file(box, types, source, "contract", {}, {}, {});
+  // The time of Lua's compiler is quadratic in this number, and so is the price.
   const auto jumps = count_jump_words(source);
   const auto declarations =
       types.all.size() + types.choices + (declared ? count_declarations(*declared) : 0);

@@ -77,6 +77,7 @@ private:
     std::size_t size = 1;
     while (size < left_.size() && left_[size] != quote && left_[size] != '\n')
       size += left_[size] == '\\' ? 2 : 1;
+    // `size` is the position of the closing quote. An invalid file can end before it.
     const auto raw = take(std::min(size + 1, left_.size()));
     return raw.substr(1, std::min(size, raw.size()) - 1);
   }
@@ -221,6 +222,9 @@ void written_order::apply(std::vector<field>& fields, std::string_view owner) co
   std::size_t hash = 0;
   for (const auto& each : fields)
     hash += hash_of_name(each.name);
+  // Several tables can have the same names in different orders. We take the first one in the
+  // file, unless a later one is within `owner`. The limit keeps the time linear if there are
+  // very many.
   const constructor* found = nullptr;
   auto each = by_names_.lower_bound(hash);
   for (int i = 0; i < max_candidates && each != by_names_.end() && each->first == hash;
