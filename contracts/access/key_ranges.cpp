@@ -22,6 +22,7 @@ key_ranges::key_ranges(const table& declared, const std::vector<grantee>& list,
     : table_(declared) {
   for (const auto& row : own_rows_of(declared, list, actor)) {
     const auto& [name, owner] = row.front();
+    // party_in can name only the first two fields of a key.
     const bool is_first = name == declared.fields[declared.key[0]].name;
     auto& encoded_owners = is_first ? first_ : second_;
     encoded_owners.insert(
@@ -37,11 +38,16 @@ std::optional<key_range> key_ranges::range_from(bytes_view key) const {
     return key_range{next, next};
   }
   const auto first = encode_key(table_, table_.key, {values->data(), 1});
+  // If the first field is ours, so are all keys that begin with it. If we have no right by the
+  // second field, we can jump to our next value of the first.
   if (first_.contains(first)) return keys_with(first);
   if (second_.empty()) {
     const auto next = first_.upper_bound(first);
     return next == first_.end() ? std::nullopt : std::optional(keys_with(*next));
   }
+  // Otherwise any value of the first field can have rows of ours. We look for our next value of
+  // the second field within the present one. If there is none, the empty range sends the scan
+  // to the next value of the first field.
   const auto second = encode_key(table_, {&table_.key[1], 1}, {&(*values)[1], 1});
   if (const auto next = second_.lower_bound(second); next != second_.end()) {
     auto prefix = first;
@@ -53,6 +59,7 @@ std::optional<key_range> key_ranges::range_from(bytes_view key) const {
 }
 
 std::optional<key_range> key_ranges::range_until(bytes_view key) const {
+  // The cases are those of `range_from`, in the other direction.
   const auto values = decode_key(table_, table_.key, key);
   if (!values) return key_range{to_bytes(key), to_bytes(key)};
   auto prefix = encode_key(table_, table_.key, {values->data(), 1});

@@ -48,6 +48,9 @@ bool read_rights::may_read_as_node(const table& declared) const {
              if (each.type == grantee::kind::author) return false;
              if (each.type == grantee::kind::account)
                return !each.name.ends_with("@" + reader.party);
+             // Another account of the party may have the role, so we test the entry without it.
+             // It must not give all rows then, and the reader must see each row that it does
+             // give.
              each.role.clear();
              return !covers(each, account)
                     && std::ranges::all_of(
@@ -151,10 +154,13 @@ bool read_rights::may_try(const table& declared, const value_map& row, bool row_
       change && change->phase == change_phase::building
       && (change->plan.checks_values || change->plan.checks_constraints))
     return false;
+  // The table's `check` sees the whole row, so its outcome could reveal a hidden value that the
+  // row keeps.
   if (declared.has_check && any_of(declared.hidden, [&](const auto& each) {
         return keeps_unknown_value(each.first);
       }))
     return false;
+  // A refusal as `not_unique` reveals that another row has these values.
   for (const auto number : declared.unique) {
     const auto& index = declared.indexes[number];
     const auto shared = values_in(index, declared, index);
@@ -162,6 +168,8 @@ bool read_rights::may_try(const table& declared, const value_map& row, bool row_
         && !(may_read_all(declared, shared) && may_use_index(declared, index, shared)))
       return false;
   }
+  // A refusal as `missing_reference` reveals whether the other table has a row with these
+  // values.
   return std::ranges::none_of(declared.references, [&](const reference& each) {
     const auto& other = *rules.find_table(each.table);
     return any_of(each.fields, is_given)
@@ -200,6 +208,7 @@ visible_rows::visible_rows(const read_rights& rights, const contracts::table& de
       has_own_(rights.depends_on_author(declared)),
       author_matters_(has_own_), for_all_keys_{
                                      {}, {}, has_all_, sees_everything(declared, reader_)} {
+  // Even a reader of all rows can have hidden fields that it sees only as their author.
   for (const auto& [field, readers] : declared.hidden)
     if (!covered(readers, reader_) && covers_author(readers, reader_)) author_matters_ = true;
 }
@@ -216,6 +225,7 @@ visible_rows::visible_rows(const read_rights& rights, const contracts::table& de
 
 const visible_rows::key_rights& visible_rows::rights_on(bytes_view key) {
   if (table_.owner_fields == 0 || for_all_keys_.has_all_fields) return for_all_keys_;
+  // Scans go in the order of the keys, so the next key often has the same owners.
   if (last_key_ && as_text(key).starts_with(as_text(last_key_->prefix))) return *last_key_;
   const auto values = decode_key(table_, table_.key, key);
   if (!values) return for_all_keys_;
@@ -310,11 +320,15 @@ bool visible_rows::concerns_reader(const value_map& row) const {
 }
 
 bool visible_rows::has(row_identity row) {
+  // In the books, "author" stands for the parties that a row names. That takes the values of
+  // the row, so only `peek` can decide it.
   return has_key(row.key) || (has_own_ && !is_book_ && is_own(row.created));
 }
 
 bool visible_rows::has(const change& changed) {
   const row_identity row{changed.key, changed.created};
+  // If rights depend on the owners in the key, the values of the row must agree with them (see
+  // `rights_on`). The key alone then decides only for a change that has no values.
   const bool needs_values =
       !has_all_ && table_.owner_fields > 0 && (changed.after || changed.before);
   return (!needs_values && has(row)) || (changed.after && peek(row, *changed.after))
@@ -381,6 +395,7 @@ visible_rows::fields_if_any(row_identity row, const std::optional<shared_bytes>&
 
 std::optional<shared_bytes> visible_rows::encoded(row_identity row,
                                                   const shared_bytes& content) {
+  // If nothing has to be removed or decrypted, the stored bytes serve without being decoded.
   if (has_present_fields_ && table_.encrypted.empty() && rights_on(row.key).has_all_fields) {
     rights_.origins.note_row(table_, row.key);
     return content.slice(without_salt(content));

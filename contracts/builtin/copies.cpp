@@ -126,6 +126,8 @@ result<void, refusal> end_copy(transaction& tx, const value_map& arguments) {
   const auto &name = text_in(arguments, "name"), &state = text_in(arguments, "state");
   const bool is_destroyed = state == "destroyed";
   const auto author = standing_of(tx, party);
+  // A destroyed copy disappears from the certificates. So the voters may end the copy of an
+  // absent party, but cannot declare it destroyed.
   const bool is_allowed = author == standing::administrator
                           || (author == standing::voter_for_absent_party && !is_destroyed);
   if (!is_allowed)
@@ -168,6 +170,7 @@ result<void, refusal> start_copy(transaction& tx, const value_map& arguments) {
         || !is_name(std::string_view(table).substr(dot + 1), /*underscores=*/true))
       return refuse(outcome::out_of_range, "tables");
     if (!contracts.contains(table.substr(0, dot))) return refuse(outcome::forbidden, table);
+    // `emplace` keeps the earlier height of a table that the copy has already.
     tables.emplace(table, tx.facts().height);
   }
   std::string text;
@@ -182,6 +185,7 @@ result<void, refusal> start_copy(transaction& tx, const value_map& arguments) {
 /// and position, since another operation can have the same id.
 result<void, refusal> confirm(transaction& tx, const value_map& arguments) {
   TALLYMESH_TRY(const auto row, own_copy(tx, arguments));
+  // A copy gets its instance from `start_copy`, and has nothing to confirm before that.
   if (find(row, "instance") == nullptr) return refuse(outcome::wrong_state, "copies");
   const auto& party = text_in(row, "party");
   for (const auto& each : *find(arguments, "erasures")->as<value_list>()) {

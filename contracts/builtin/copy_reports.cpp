@@ -76,6 +76,7 @@ result<void, refusal> check_content(transaction& tx, const value_map& arguments)
     return refuse(outcome::out_of_range, "name");
   if (!is_name(text_in(arguments, "account"), /*underscores=*/true))
     return refuse(outcome::out_of_range, "account");
+  // A report that is not of `tally sync` is of a comparison, which is about one table.
   if (!is_sync && tables.size() > 1) return refuse(outcome::out_of_range, "tables");
   // Finding a table by its name costs as much as finding a party.
   TALLYMESH_CHECK(tx.charge_party_searches(tables.size()));

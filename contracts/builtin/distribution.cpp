@@ -27,6 +27,8 @@ static result<void, refusal> add_names(const value& names, std::string_view fiel
         || (field == "account") != is_account)
       return refuse(outcome::not_found, *name);
     if (to.size() == max_names) return refuse(outcome::out_of_range, field);
+    // Such a party gets an at sign in front, so that `recipients_of` does not take it for the
+    // tier.
     to.push_back(field == "party" && is_tier ? '@' + *name : *name);
     return {};
   };
@@ -85,6 +87,7 @@ static result<std::set<recipient>, refusal> recipients_of(const request& request
         if (party.is_member() && party.at == *level) all.insert({party.name, {}});
       continue;
     }
+    // The name is "hq", "clerk@hq", or "@service" for a party that is named like a tier.
     const auto at = name.find('@');
     const bool is_account = at != name.npos && at > 0;
     const auto party = at == name.npos ? name : name.substr(at + 1);
@@ -144,6 +147,7 @@ struct subject {
 static result<void, refusal> supersede(transaction& tx, const subject& row, const recipient& to,
                                        std::int64_t successor) {
   constexpr std::uint8_t by_row_and_recipient = 0; // the index
+  // Only the newest delivery can be open, because each one has superseded the one before it.
   TALLYMESH_TRY(const auto before, tx.find(deliveries_table, by_row_and_recipient,
                                            {row.table, row.record, to.party,
                                             to.account.empty() ? value() : value(to.account)},
@@ -219,6 +223,7 @@ result<void, refusal> distribute(transaction& tx, const request& request) {
 
 result<void, refusal> distribute_for(transaction& tx, const table& table, const value_list& key,
                                      const value_map& to) {
+  // The full name of the table includes its contract, so no name of a contract is needed.
   TALLYMESH_TRY(const auto request,
                 request_from({}, table.full_name, key, to, tx.facts().time_ms));
   return distribute(tx, request);
@@ -227,6 +232,7 @@ result<void, refusal> distribute_for(transaction& tx, const table& table, const 
 result<void, refusal> distribute_by_operation(transaction& tx,
                                               const contracts::contract& contract,
                                               const value_map& arguments) {
+  // The arguments are sorted by name.
   if (arguments.size() != 3 || arguments[0].first != "key" || arguments[1].first != "table"
       || arguments[2].first != "to")
     return refuse(outcome::malformed_arguments, "");
@@ -298,6 +304,7 @@ static result<void, refusal> hand_over(transaction& tx, const value_map& argumen
     if (!may_take(declared, *delivery, author) || (!of_table.empty() && of_table != table)
         || !is_selected(only, i))
       continue;
+    // `declared` is not null here, because `may_take` refuses a table that no longer exists.
     TALLYMESH_CHECK(tx.require(permission::write, declared->contract_name()));
     auto row = make_row({{"party", party},
                          {"number", first + i},
@@ -316,6 +323,7 @@ bool may_take(const table* table, const value_map& delivery, const actor& actor)
   if (table == nullptr || actor.party != text_in(delivery, "party")) return false;
   const auto& account = text_in(delivery, "account");
   if (!account.empty() && account != actor.account) return false;
+  // The first test is for a right to all rows, and saves decoding the key.
   return may_read(*table, actor)
          || may_read(*table, actor, owners_in(*table, *find(delivery, "row_key")->as<bytes>()));
 }

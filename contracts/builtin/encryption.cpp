@@ -79,6 +79,8 @@ result<void, refusal> share(transaction& tx, const mesh_facts::party& self,
     const auto number = mesh.index_of(reader);
     if (!number || !column->has_reader(reader, mesh.parties[*number].at, owners))
       return refuse(outcome::wrong_state, "reader");
+    // A hosted party has no key of its own, so its wrap is for its host. It must be for the
+    // present key of that node, which comes first.
     const auto& host = mesh.parties[mesh.host_of(*number)];
     TALLYMESH_TRY(const auto published, published_by(tx, host.name));
     const auto keys = valid_keys(published, host);

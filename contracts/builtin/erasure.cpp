@@ -13,6 +13,7 @@
 
 namespace tallymesh::contracts::erasure {
 
+/// erasure.lua allows 1,000 characters, each of which can take four bytes.
 static constexpr std::size_t max_reason_bytes = 4000;
 
 static const bytes& bytes_in(const value_map& row, std::string_view field) {
@@ -87,6 +88,8 @@ public:
     const auto budget = gas_for_work_of_others(tx_);
     TALLYMESH_TRY(const auto others, row_keys::moved_on(tx_, table_, key_));
     tx_.count(&effect_counts::erased);
+    // The rows that have left this key for another one keep their history under it. But if the
+    // key is free because such a row has left it, that row is the one that the author means.
     std::vector<change_place> spared;
     for (const auto& other : others) {
       const bool was_last_row = !held.row && other.departure >= held.last_change;
@@ -101,11 +104,13 @@ public:
 
 private:
   result<void, refusal> check_named_row(const held_row& held) const {
+    // A key without a history has never had a row, unless that row has retired (S42.5).
     if (held.last_change.height == 0 && !tx_.is_below_floor(table_, key_)) {
       // A discrepancy can have the values of a row that the table has never had.
       TALLYMESH_TRY(const auto attached, attachments_of(key_, 1));
       if (attached.empty()) return refuse(outcome::not_found, table_.name);
     }
+    // A row that exists and is noted as erased was anonymised by this operation already.
     if (held.row && tx_.has_erased(table_, key_))
       return refuse(outcome::wrong_state, table_.name);
     if (held.row && asked_.rows == scope::deleted_rows)
@@ -131,9 +136,11 @@ private:
     tx_.note_erased(table_, key_);
     reach.before = tx_.next_place();
     TALLYMESH_CHECK(order(key_, reach));
+    // Only the first order for a row lists the omitted keys.
     reach.omitted.clear();
     TALLYMESH_CHECK(order_keys(keys.reached, std::move(reach)));
-    // Subscribers get the orders first, so that these cover all that came before them.
+    // The anonymised row comes back only after the orders. So subscribers get these first, and
+    // can apply them to all that they have received until then.
     return cleared ? tx_.end_anonymising(table_, std::move(*cleared)) : result<void, refusal>();
   }
 
@@ -154,6 +161,7 @@ private:
     if (!asked_.fields.empty())
       return refuse(outcome::wrong_state,
                     "the row has left this key; erase it here without fields");
+    // The named key goes first, because only the first order lists the omitted keys.
     std::stable_partition(keys.reached.begin(), keys.reached.end(),
                           [&](const auto& each) { return each.key == key_; });
     return order_keys(keys.reached,
@@ -219,6 +227,8 @@ private:
     const auto height = static_cast<std::int64_t>(facts.height);
     auto last_order =
         make_row({{"row", erased_row_id(table_.full_name, key)}, {"height", height}});
+    // `before` covers all rows of the key that have never moved. An order for an earlier key is
+    // about one row that has moved, so it leaves `before` as it is.
     if (!reach.is_earlier_key) put_place(last_order, "before", reach.before);
     TALLYMESH_CHECK(tx_.put(erased_rows_table, last_order));
     TALLYMESH_TRY(const auto number, next_number(tx_));
@@ -252,6 +262,7 @@ private:
   }
 
   result<void, refusal> erase_attachments(const bytes& key) const {
+    // Attached values have no attachments of their own, so the recursion ends here.
     if (table_.full_name == reconciliation::attachments_table) return {};
     const auto& attachments = *tx_.rules().find_table(reconciliation::attachments_table);
     TALLYMESH_TRY(const auto attached, attachments_of(key, tx_.rules().mesh().parties.size()));
@@ -392,6 +403,7 @@ static result<void> check_needs_no_filling(const table& before, const table& aft
   for (const auto number : after.personal) {
     const auto& field = after.fields[number];
     const auto* old = earlier[&field];
+    // If the old field always had a value, there is nothing to fill.
     if (old != nullptr && old->needs_value()) continue;
     if (field.is_required || (migrates && (old == nullptr || !old->is_personal)))
       return make_error(errc::bad_config,
@@ -435,6 +447,7 @@ tallymesh::erasure order_of(const value_map& row) {
 std::vector<tallymesh::erasure> orders_in(const execution& block) {
   std::vector<tallymesh::erasure> orders;
   for (const auto& each : block.changes)
+    // A change of an existing row only marks an order as done.
     if (each.table == orders_table && !each.before && each.after)
       orders.push_back(order_of(stored_row(*each.after)));
   return orders;
@@ -473,6 +486,8 @@ static result<void, refusal> store_attestation(transaction& tx, value_map row) {
   TALLYMESH_TRY(const auto ordered, tx.get(orders_table, key));
   if (!ordered) return refuse(outcome::not_found, "erasures");
   if (text_in(*ordered, "state") == "done") return {}; // its certificate is final
+  // Both arguments are optional. A node can attest again, and `tx.put` merges, so null and 0
+  // must replace the values of its earlier attestation.
   if (find(row, "places") == nullptr) put(row, "places", value());
   put(row, "removed_nodes", number_in(row, "removed_nodes"));
   put(row, "by", std::string(facts.author.party));

@@ -24,9 +24,11 @@ constexpr std::uint8_t by_state = 0, by_height = 1, by_id = 2;
 
 /// The native action, with arguments {key: list, reason: text, table: text}. With {fields: list
 /// of text}, it anonymises: the row stays without these personal fields, or without all of them
-/// if the list is empty.
-/// Refusals: malformed_arguments, unknown_table, unknown_field, forbidden, and those of
-/// `erase`.
+/// if the list is empty. With {expect: "absent"} instead, it erases only the deleted rows of
+/// the key, even if its last row has moved to another key.
+///
+/// Refusals: malformed_arguments, unknown_table, unknown_field, forbidden, conflict (the row is
+/// not absent), and those of `erase`.
 result<void, refusal> perform(transaction& tx, const contracts::contract& contract,
                               const value_map& arguments);
 

@@ -140,7 +140,8 @@ void place_list::add_order(const tallymesh::erasure& order,
     else
       add({place_kind::node, node, place_state::waiting});
   }
-  // If a former owner erases its part of a row, that row has an order of its own.
+  // If a former owner erases its part of a row, that row has an order of its own. It comes
+  // before the order for the key, which lists the row as spared. Such a row is no exception.
   if (order.is_earlier_key && order.identity) ordered_rows_.emplace(order.key, *order.identity);
   if (std::ranges::any_of(order.spared, [&](change_place row) {
         return !ordered_rows_.contains({order.key, row});

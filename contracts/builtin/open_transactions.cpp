@@ -107,6 +107,8 @@ result<void, refusal> end(transaction& tx, const value_map& arguments) {
   TALLYMESH_TRY(const auto rows, tx.range(table_name, {party, account}, max_slots));
   const auto found =
       std::ranges::find_if(rows, [&](const value_map& row) { return has_id(row, id); });
+  // `note_part` runs after the steps, so a first part that ends its own transaction finds no
+  // row yet. The author's end is therefore announced even without one.
   if (found != rows.end()) {
     TALLYMESH_CHECK(tx.remove(table_name, {party, account, *find(*found, "slot")}));
   } else if (other != nullptr) {

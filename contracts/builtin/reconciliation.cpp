@@ -89,7 +89,9 @@ result<void, refusal> attach(transaction& tx, const value_map& discrepancy,
   const auto* subject = tx.rules().find_table(name);
   if (subject == nullptr || name != text_in(discrepancy, "subject"))
     return refuse(outcome::unknown_table, name);
-  // The outcome says whether the row exists. A store would say that, too.
+  // The outcome reveals whether the row exists. So the author must be allowed to read it. One
+  // that reads only its own rows must be allowed to store it, since a store would reveal the
+  // same.
   const auto& key = *find(arguments, "row_key")->as<bytes>();
   const auto owners = owners_in(*subject, key);
   TALLYMESH_CHECK(tx.charge_rights(subject->readers));
@@ -100,6 +102,7 @@ result<void, refusal> attach(transaction& tx, const value_map& discrepancy,
   if (!tx.facts().caller.empty() || !may_know) return refuse(outcome::forbidden, name);
   TALLYMESH_TRY(const auto held, tx.held(*subject, key));
   if (!held.row) {
+    // Values that are attached to an erased key would bring back what was erased.
     TALLYMESH_TRY(const auto erasure, tx.get(erased_rows_table, {erased_row_id(name, key)}));
     if (erasure) return refuse(outcome::not_found, subject->name);
     // Nobody could erase the values of a key that is not valid.
@@ -148,6 +151,8 @@ result<void, refusal> advance(value_map& row, std::string_view action,
   } else if (action == "answer") {
     put(row, "answer", text_in(arguments, "answer"));
     put(row, "state", "answered");
+    // An asked party that admits its mistake agrees to close only later, when it links its
+    // correction or closes. With any other answer, it has nothing left to do.
     put(row, "agreed", text_in(arguments, "answer") == "ours_is_wrong" ? "nobody" : "to");
   } else if (action == "link") {
     TALLYMESH_CHECK(add_corrections(row, *find(arguments, "operations")->as<bytes>(), actor));
@@ -173,6 +178,7 @@ result<bool, refusal> is_busy(transaction& tx) {
   TALLYMESH_TRY(const auto last,
                 tx.find(certificates_table, by_account, {full_name(tx.facts().author)}, 1,
                         /*descending=*/true));
+  // Nodes no longer begin to work on an order of that age, so it may never get its quorum.
   if (last.empty() || number_in(last[0], "ordered_ms") + max_order_ms < tx.facts().time_ms)
     return false;
   const auto& mesh = tx.rules().mesh();
@@ -187,6 +193,7 @@ result<bool, refusal> is_busy(transaction& tx) {
 /// Encodes the first values of a key, if the author may read all of the rows that have them.
 result<bytes, refusal> certified_prefix(transaction& tx, const table& table,
                                         const std::string& text) {
+  // We allow one part more than the key has, in order to notice a text with too many.
   const auto parts =
       text.empty() ? std::vector<std::string>() : key_parts(text, table.key.size() + 1);
   if (parts.size() > table.key.size()) return refuse(outcome::malformed_arguments, "prefix");

@@ -37,7 +37,9 @@ static fingerprint hash(bytes_view content, const std::uint8_t* key) {
 }
 
 std::optional<fingerprint> row_hasher::operator()(bytes_view row) {
-  // The number of each field and its value, whose encoding contains its length.
+  // We hash the number of each compared field, followed by its value. The encoding of a value
+  // contains its length, so no separator is needed. The row and `fields_` both ascend by name,
+  // so one pass matches them.
   buffer_.clear();
   std::size_t number = 0, matched_conditions = 0;
   for (contracts::row_view::cursor at{contracts::row_view(row)}; at.at() != nullptr;

@@ -135,6 +135,8 @@ double set_difference::estimate() const {
     squares += off * off;
     expected += share * (1 - share);
   }
+  // `counts_[0]` is the difference of the sizes of the sets, and at least so many members
+  // differ.
   return std::max(squares / expected, std::abs(static_cast<double>(counts_[0])));
 }
 

@@ -33,6 +33,7 @@ struct argument_finder {
       auto* argument = member_of(arguments, parameter.param);
       if (argument == nullptr || argument->is_null()) continue;
       const auto& to = *declared->find_table(parameter.table);
+      // An encrypted parameter is meant for the row whose key is in the other arguments.
       if (auto key = key_of(to, arguments))
         found.push_back({&to,
                          to.find_encrypted(parameter.field),
@@ -139,6 +140,7 @@ const bytes* argument::ciphertext() const {
 }
 
 std::string argument::pointer() const {
+  // `step`, `set_row` and `set_column` count from 1, because 0 means none. JSON counts from 0.
   const auto arguments = (step > 0 ? "/steps/" + std::to_string(step - 1) : "") + "/arguments/";
   if (set_column > 0)
     return arguments + "rows/" + std::to_string(set_row - 1) + "/"
@@ -177,6 +179,7 @@ bytes scope_key_of(const table& declared, bytes_view row_key) {
 }
 
 value_map owners_of_scope(const table& declared, bytes_view scope_key) {
+  // We do not know how many fields the scope has, so we try each count.
   for (std::size_t count = 1; count <= std::min(declared.key.size(), max_owner_fields); ++count)
     if (const auto values =
             decode_key(declared, std::span(declared.key).first(count), scope_key))

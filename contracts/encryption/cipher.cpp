@@ -62,6 +62,7 @@ secret masked_for(std::string_view party, const public_key& node, const scope& v
 /// keys.
 using derived_keys = std::array<std::uint8_t, 2 * sizeof(secret)>;
 
+/// Padding takes at least one byte, so a size that is a multiple already gets a further block.
 std::size_t padded_size(std::size_t size) { return (size / padding_bytes + 1) * padding_bytes; }
 
 /// Each value has one form, so that equal values mean equal contents.
@@ -119,6 +120,7 @@ bytes encrypt(const data_key& key, const place& where, const value& clear,
   bytes out(header_bytes + padded + tag_bytes);
   std::ranges::copy(key.id, out.begin());
   std::ranges::copy(salt, out.begin() + salt_offset);
+  // `value_key_of` reads only the salt from `out`, which is in place by now.
   const auto keys =
       keyed_hash<derived_keys>(for_cipher_key, value_key_of(key, where, out), {}, where);
   std::copy(keys.begin() + sizeof(secret), keys.end(), out.begin() + commitment_offset);

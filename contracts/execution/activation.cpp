@@ -167,11 +167,15 @@ private:
     const auto start = tx_.mark();
     tx_.set_rules(*rules);
     auto why = convert(plans_for(before, after.declared), after, proposer);
+    // Steps cannot run the contract's own `migrate`, so with one, each fault is final. Without
+    // one, we go on in steps if the gas was not enough, or if the caller wants to wait for the
+    // rows that do not fit.
     if (!why || runs_migrate_) return why;
     if (why->why != activation_fault::too_much_work
         && on_invalid_row_ == on_invalid_row::refuse)
       return why;
     tx_.rewind(start);
+    // `now` exists, because a new contract has no rows that could have caused a fault.
     begin_steps(*now, after);
     return std::nullopt;
   }
@@ -200,6 +204,8 @@ private:
   /// values of the other tables, are checked after it, so that it can correct rows.
   fault convert(const std::vector<table_plan>& plans, const contract_entry& after,
                 const actor& proposer) {
+    // Without `migrate`, steps can take over, so the attempt is given up early. With it, there
+    // is no other way, and the attempt gets all the gas that is left.
     const auto left = tx_.gas_limit() - tx_.gas_used();
     const transaction::separate_gas budget(tx_,
                                            runs_migrate_ ? left : std::min(left, at_once_gas));
@@ -262,6 +268,7 @@ private:
       for (const auto& [key, stored] : *page) {
         const outcome_of_row done = visit(key, stored);
         if (done) continue;
+        // Lack of gas, or of room in the block, is not the fault of this row.
         if (tx_.gas_used() == tx_.gas_limit() || done.error().why == outcome::block_full)
           return too_much_work(done.error());
         return invalid_row_refusal(plan, key, *stored.row, done.error());
@@ -291,13 +298,16 @@ private:
     });
   }
 
-  /// With `migrates`, the rows still have their entries in the old indexes.
+  /// With `migrates`, the rows still have their entries in the old indexes. Otherwise,
+  /// `update_indexes` has moved these to the new indexes already.
   fault convert_rows(const table_plan& plan, const contract_entry& version, bool migrates) {
     const auto &indexed = migrates ? *plan.before : *plan.after, &table = *plan.after;
     const auto old_indexes = all_indexes(indexed), new_indexes = all_indexes(table);
     return for_each_row(plan, [&](const bytes& key, const held_row& stored) -> outcome_of_row {
       TALLYMESH_TRY(auto row, tx_.converted(version, table, migrates, key, *stored.row,
                                             max_migrated_row_gas));
+      // A table's migration gives all indexes new slots. So even an unchanged row is written
+      // then, to move its entries.
       if (has_same_fields(*stored.row, row) && !migrates) return {};
       std::vector<index_change> moved;
       append_entries(indexed, old_indexes, key, *stored.row, /*add=*/false, moved);
@@ -369,7 +379,8 @@ result<fault, refusal> activate(transaction& tx, std::string_view source, const 
   }
   if (!why) return why;
   tx.rewind(before);
-  // Earlier operations may have filled the block. Then the version is not at fault.
+  // If earlier operations have filled more than half of the block, the version need not be at
+  // fault. So we refuse only this operation, and not the version.
   if (before.writes.bytes > limits::max_block_change_bytes / 2
       && why->cause == to_string(outcome::block_full))
     return refuse(outcome::block_full, "");

@@ -86,6 +86,7 @@ result<bool, refusal> reached_hourly_limit(transaction& tx, const quota_time_ind
                 tx.find(rows.table, rows.index, {quota.name}, count, /*descending=*/true));
   std::size_t of_account = 0, of_node = 0;
   for (const auto& each : newest) {
+    // The rows come newest first, so all further ones are older than an hour, too.
     if (number_in(each, rows.time_field) + hour_ms <= facts.time_ms) break;
     ++of_node;
     if (quota.is_authors(text_in(each, rows.account_field))) ++of_account;

@@ -18,6 +18,8 @@ invalid_rows_of(transaction& tx, const table& table, const bytes& key, const sha
   TALLYMESH_CHECK(tx.charge(prices.value * row_view(row).size()));
   std::vector all{invalid_row_refusal(plan, key, row, cause)};
   if (cause.why != outcome::not_unique) return all;
+  // Correcting either of two duplicates resolves the problem, so the other row is listed, too.
+  // Its index entry has the form of the new version, so we search with the converted row.
   TALLYMESH_TRY(const auto next, plan.checks_values
                                      ? tx.converted(*change.after, *plan.after, plan.migrates,
                                                     key, row, max_migrated_row_gas)
@@ -32,7 +34,8 @@ invalid_rows_of(transaction& tx, const table& table, const bytes& key, const sha
 result<step_result, refusal> run_step(transaction& tx, const table& table,
                                       const std::optional<bytes>& cursor) {
   constexpr std::size_t page_rows = 32;
-  // The last row may need several conversions.
+  // The step ends with the row that passes `step_gas`. That row must still be finished, and may
+  // need several conversions, so the budget is larger.
   const transaction::separate_gas budget(tx, step_gas + 2 * default_operation_gas);
   const auto end_gas = tx.gas_used() + step_gas;
   step_result step{cursor};
@@ -44,6 +47,8 @@ result<step_result, refusal> run_step(transaction& tx, const table& table,
       const auto done =
           stored.row ? tx.follow_change(table, key, stored) : result<void, refusal>();
       if (!done) {
+        // A full block refuses the whole step. Any other refusal means that this row does not
+        // fit the new version, so it is listed and the step goes on.
         if (done.error().why == outcome::block_full) return done.error();
         TALLYMESH_INVARIANT(table.change->phase == change_phase::building);
         TALLYMESH_TRY(const auto invalid,
@@ -61,6 +66,7 @@ result<step_result, refusal> run_step(transaction& tx, const table& table,
 }
 
 const table* next_table_to_visit(const contract& changing, std::string_view previous) {
+  // The tables of a contract ascend by name.
   for (const auto& each : changing.tables)
     if (each.change && each.full_name > previous) return &each;
   return nullptr;
@@ -70,6 +76,8 @@ std::optional<visited_range> recorded_step(const change& progress) {
   if (!progress.before || !progress.after) return std::nullopt;
   const auto before = stored_row(*progress.before), after = stored_row(*progress.after);
   const auto *first = find(before, "cursor"), *last = find(after, "cursor");
+  // The row also changes for other reasons. Going on to the next table or phase removes the
+  // cursor, and a voter that becomes ready leaves it as it is.
   if (last == nullptr || (first != nullptr && *first == *last)) return std::nullopt;
   return visited_range{
       text_in(after, "table"),

@@ -45,6 +45,7 @@ result<shared_bytes, refusal> convert_row(code_runner* runner, const contract_en
     }
   }
   rename_fields(to.renamed, fields);
+  // An explicit null keeps `merge` from filling in the default.
   for (const auto& name : lacking)
     put(fields, name, value());
   for (const auto& each : to.fields) // an existing row gets no default in an optional field
@@ -104,6 +105,7 @@ void append_own_entries(code_runner& runner, const contract_set& rules, const ta
                         const bytes& key, const held_row& stored, bool add,
                         std::vector<index_change>& to) {
   std::uint64_t gas = 0;
+  // The highest height asks for the row as an operation under `rules` would read it.
   auto row =
       present_row(runner, rules, table, key, *stored.row, stored.last_change, UINT64_MAX, gas);
   TALLYMESH_INVARIANT(row.has_value());
@@ -124,6 +126,7 @@ void append_other_entries(code_runner& runner, const table_change& change, const
   const auto next = plan.checks_values ? convert_row(&runner, *change.after, *plan.after,
                                                      plan.migrates, key, row, gas_left)
                                        : row;
+  // A row that cannot be converted has no entries in the new indexes.
   if (next) append_entries(*plan.after, plan.added, key, *next, add, to);
 }
 
@@ -140,6 +143,8 @@ void append_all_entries(code_runner& runner, const table& table, const bytes& ke
 std::vector<index_change> index_changes_of(const execution& block, const table_source& tables,
                                            const contract_set& before,
                                            const contract_set& after, code_runner& runner) {
+  // First we collect each row that a step has visited or the block has written, with its state
+  // before and after the block. A row can be written several times; the last write counts.
   touched_rows rows;
   for (const auto& each : block.changes)
     if (each.table == progress_table) add_visited_rows(each, tables, rows);
@@ -162,6 +167,8 @@ std::vector<index_change> index_changes_of(const execution& block, const table_s
       append_own_entries(runner, after, *table, key, row.after, /*add=*/true, all);
       const auto* change = table->change.get();
       if (change == nullptr || change->phase != change_phase::building) continue;
+      // While building, a row gets entries in the new indexes when a write or a step reaches
+      // it.
       const bool was_written = row.after.last_change >= change->since;
       // A step in the block in which this change began belongs to the change before it.
       const bool was_visited = row.is_visited && change->since.height < block.height;

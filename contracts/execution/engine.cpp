@@ -70,6 +70,7 @@ result<void> engine::prepare(const contract_set& rules) {
   for (const auto& [name, entry] : rules.contracts()) {
     needed.insert(entry.declared.source);
     TALLYMESH_CHECK(compile(entry));
+    // The next version is not in force, but its `check` and `migrate` run during the change.
     if (entry.change) needed.insert(entry.change->after->declared.source);
   }
   std::erase_if(programs_, [&](const auto& each) { return !needed.contains(each.first); });
@@ -92,6 +93,8 @@ struct subject {
 template <class T>
 result<subject, refusal> subject_of(const contract& contract, map_view arguments,
                                     std::string_view first) {
+  // The members of a map ascend by name, and `take` looks only at the next one. So they must be
+  // taken in this order, and a member that is left over is unknown.
   map_view::cursor next(arguments);
   const auto added = first == "row" ? next.take("add") : bytes_view();
   const auto expected = next.take("expect"), content = next.take(first),
@@ -206,6 +209,7 @@ result<void, refusal> check_digests(transaction& tx, const value_map& row,
     const auto* stored = find(row, name);
     const auto content = stored != nullptr ? digested_bytes(*stored) : std::nullopt;
     if (!content) return refuse(outcome::conflict, name);
+    // SHA-256 works on blocks of 64 bytes, so even an empty value costs one block.
     TALLYMESH_CHECK(tx.charge(copies_per_sha256 * prices.byte * (64 + content->size())));
     if (plain_sha256(*content).hex() != *expected.as<std::string>())
       return refuse(outcome::conflict, name);
@@ -245,6 +249,8 @@ result<void, refusal> check_expected(transaction& tx, const table& table, bytes_
     TALLYMESH_TRY(const auto encoded, key_of(table, key));
     return check_not_erased(tx, table, encoded);
   }
+  // Each other word passes through the same checks as an empty map of old values, so it needs
+  // the right to read the row.
   auto* fields = word != nullptr ? &no_fields : expected.as<value_map>();
   if (fields == nullptr
       || (word != nullptr && *word != "absent" && *word != "present" && *word != "new"
@@ -264,6 +270,7 @@ result<void, refusal> check_expected(transaction& tx, const table& table, bytes_
     return refuse(outcome::retired, table.name);
   if (present.row.has_value() != must_exist || is_reused)
     return refuse(outcome::conflict, table.name);
+  // A key that never had a row has no last change, so it does not count as deleted.
   if (word != nullptr && *word == "deleted")
     return present.last_change.height != 0 ? check_not_erased(tx, table, encoded)
                                            : refuse(outcome::conflict, table.name);
@@ -297,6 +304,7 @@ result<void, refusal> add_numbers(transaction& tx, const table& table, bytes_vie
     TALLYMESH_CHECK(
         tx.charge(prices.visited + prices.comparison * (row.size() + stored.size())));
     TALLYMESH_TRY(const auto addend, convert(addend_of(*declared), given));
+    // A new row starts from the default of the field.
     auto sum = sum_of(*declared, present.row ? stored.value_of(name) : declared->default_value,
                       addend);
     if (!sum) return refuse(outcome::out_of_range, name);
@@ -458,6 +466,7 @@ public:
       TALLYMESH_CHECK(tx_.charge(prices.operation));
       add_refused_row(returned, step, to_string(cause.why), cause.detail);
     }
+    // A set with refused rows succeeds even without a change, so that its receipt lists them.
     if (tx_.changes() == 0 && returned.is_null()) return refuse(outcome::no_change, "");
     return returned;
   }
@@ -494,12 +503,16 @@ private:
 
   result<void, refusal> write(std::size_t index) {
     const auto encoded = set_.rows[index], expected = set_.condition_of(index);
+    // A valid row is a list, so a map stands for an invalid one. A set without fields has only
+    // keys, and deletes their rows.
     if (holds<value_map>(encoded)) return refusal_by_gateway(map_view(entries_of(encoded)));
     if (set_.fields.empty()) return delete_key(tx_, table_, encoded, expected);
     auto rest = content_of(encoded);
     for (const auto place : places_)
       row_[place].content = given_value::from_encoding(take_value(rest));
     const given_row row = row_;
+    // `if_same_` is empty until the first row has passed these checks. After that, they are
+    // repeated only when the owners change.
     if (auto owners = owners_of_row(); !if_same_ || owners != owners_) {
       TALLYMESH_CHECK(check_may_store(tx_, table_, owners));
       TALLYMESH_TRY(if_same_, rule_for_same_values(tx_, table_, row, owners));
@@ -621,7 +634,8 @@ result<value, refusal> engine::perform_set(transaction& tx, std::string_view con
   return set_writer(tx, *table, std::move(set)).run();
 }
 
-/// `long_work_gas`: all steps share this budget.
+/// `long_work_gas`: the separate budget for long work, such as closing a period. All steps
+/// share it, so each gets only what the operation has not used yet.
 result<value, refusal> engine::perform_one_of_many(transaction& tx, const operation_step& step,
                                                    std::uint64_t long_work_gas) {
   TALLYMESH_CHECK(tx.charge(prices.operation));
@@ -636,6 +650,8 @@ result<value, refusal> engine::perform_in_order(transaction& tx,
                                                 std::span<const operation_step> steps,
                                                 std::span<const ordered_row> order) {
   const auto long_work_gas = tx.gas_of_activation();
+  // The rows of different sets can alternate, so each set keeps a writer that knows its next
+  // row.
   std::vector<std::optional<set_writer>> writers(steps.size());
   const auto perform_next = [&](std::size_t index) -> result<void, refusal> {
     auto& writer = writers[index];
@@ -648,6 +664,7 @@ result<value, refusal> engine::perform_in_order(transaction& tx,
       return done.error();
     }
     TALLYMESH_CHECK(tx.charge(prices.operation));
+    // A user's transaction is applied as a whole, so no set may refuse single rows.
     if (!set->is_atomic || set->is_independent)
       return refuse(outcome::malformed_arguments, "atomic");
     TALLYMESH_TRY(const auto* table, table_of(tx, step.contract, *set));
@@ -729,7 +746,7 @@ engine::enter(transaction& tx, std::string_view contract_name, std::string_view 
   if (tx.facts().lacks_signature && is_signed_by_keyed_parties(contract.name))
     return refuse(outcome::unsigned_operation, contract.name);
   // A contract that needs the author's signature must not be reached through one that needs
-  // none.
+  // none. So we remember whether the contract that the author has called directly needs one.
   if (tx.facts().caller.empty())
     author_signed_ = contract.author_signs;
   else if (contract.author_signs && !author_signed_)

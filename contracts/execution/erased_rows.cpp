@@ -60,6 +60,8 @@ bytes guard_key(const contract_set& rules, change_place created) {
 
 std::vector<std::string> guarded_fields(const table& table, bytes_view guard) {
   std::vector<std::string> names;
+  // The guard has the names from the time of the order. A later version can have renamed or
+  // removed these fields.
   for (const auto& name : names_listed_in(text_in(stored_row(guard), "fields")))
     if (const auto* declared = table.find_renamed(name); declared && declared->is_personal)
       names.push_back(declared->name);

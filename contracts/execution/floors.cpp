@@ -22,7 +22,8 @@ std::string floor_of(const contract_set& rules, const overlay& over, const table
 bool is_below_floor(const table& table, bytes_view key, std::string_view floor) {
   if (!table.retire || floor.empty()) return false;
   const auto values = decode_key(table, table.key, key);
-  // A time begins with its date.
+  // The field is a date or a time. A time begins with its date, so both can be compared with
+  // the floor as texts.
   return values && values->size() == table.key.size()
          && *(*values)[table.retire->key_position].as<std::string>() < floor;
 }

@@ -40,6 +40,8 @@ static bool has_account(const mesh_facts::party& party, std::string_view grantee
     const auto found = accounts.find(grantee.substr(0, at));
     return found != accounts.end() && found->second.is_active;
   }
+  // The other grantees are groups. "admins" and "anyone" apply to each party, while the name of
+  // a party or a tier must match this one.
   const bool needs_admin = grantee == "admins";
   if (!needs_admin && grantee != "anyone" && grantee != party.name
       && tier_named(grantee) != party.at)
@@ -164,6 +166,8 @@ result<void, refusal> set_mesh(transaction& tx, mesh_facts next) {
   // The executor then goes through all contracts to drop unused programs.
   TALLYMESH_CHECK(
       tx.charge(copying_gas(next) + prices.visited * tx.rules().contracts().size()));
+  // A row is written only if one of these fields has changed. `last_epoch` changes only
+  // together with the role, and `rekeyed_epoch` only with the link key.
   const auto as_node = [](const mesh_facts::party& party) {
     return std::tie(party.at, party.role, party.address, party.link_key, party.offered,
                     party.bytes_per_day);
@@ -178,6 +182,7 @@ result<void, refusal> set_mesh(transaction& tx, mesh_facts next) {
     if (before.host != after.host) after.moved_height = tx.facts().height;
     if (after.has_node() && as_node(before) != as_node(after))
       TALLYMESH_CHECK(store_member(tx, i, after));
+    // A party that has lost its host keeps its row. `moved_height` shows that it has had one.
     if ((after.host || after.moved_height > 0) && as_hosted(before) != as_hosted(after))
       TALLYMESH_CHECK(store_party(tx, next, i));
   }
@@ -236,6 +241,8 @@ static void read_member(mesh_facts& mesh, const value_map& row) {
 
 bool read_members(mesh_facts& mesh, const table_source& tables) {
   bool any = false;
+  // Calls `take` with the last `count` rows of a table. We need all nodes and parties, but only
+  // the newest epoch.
   const auto read_last = [&](std::string_view name, std::size_t count, const auto& take) {
     tables.rows(name, {.from = {}, .to = {}, .descending = true},
                 [&](bytes_view, const held_row& held) {

@@ -58,6 +58,7 @@ result<std::int64_t, refusal> note_departure(transaction& tx, const table& table
                                              change_place departure) {
   TALLYMESH_TRY(const auto recorded,
                 tx.get(table_name, entry_id(table.full_name, key, created)));
+  // A row without an entry moves for the first time, so it has had only this key.
   const auto keys = recorded ? number_in(*recorded, "keys") : 1;
   auto row = row_of(table, key, created);
   // Once the row has an entry, `is_erased` asks only that. So a new entry takes over the last
@@ -74,6 +75,7 @@ result<void, refusal> note_arrival(transaction& tx, const table& table, const by
                                    change_place created, std::int64_t keys) {
   TALLYMESH_TRY(const auto recorded,
                 tx.get(table_name, entry_id(table.full_name, key, created)));
+  // A row that returns to one of its earlier keys has an entry for it, and counts it already.
   if (!recorded) ++keys;
   // An erasure of this key also reaches the deleted rows that have ended here, so their keys
   // count.
@@ -87,6 +89,8 @@ result<void, refusal> note_arrival(transaction& tx, const table& table, const by
 
 result<std::vector<entry>, refusal> moved_on(transaction& tx, const table& table,
                                              const bytes& key) {
+  // A last key has the departure `never`, which sorts first in the index. Reading backwards
+  // thus gives the latest departures first, and the last keys, which are skipped, at the end.
   TALLYMESH_TRY(const auto rows,
                 tx.find(table_name, by_departure, {erased_row_id(table.full_name, key), false},
                         max_keys, /*descending=*/true));

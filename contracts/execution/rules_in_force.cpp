@@ -154,6 +154,7 @@ contract_set_ptr with_accounts(const contract_set_ptr& genesis, const table_sour
 
 result<contract_set_ptr> rules_in_force(const contract_set_ptr& genesis,
                                         const table_source& tables) {
+  // Without the built-in contract `mesh`, nothing can have changed since genesis.
   if (genesis->find_table(sources_table) == nullptr) return genesis;
   const auto base = with_accounts(genesis, tables);
   const auto changed = rows_of(contracts_table, tables),
@@ -184,6 +185,7 @@ result<void, refusal> store_layout(transaction& tx, const contract_entry& versio
                                    const std::string& proposal) {
   const auto& name = version.declared.name;
   const auto& change = version.change;
+  // A change leaves the layout of the old version as it is, so only the new one is stored.
   TALLYMESH_CHECK(store_tables(tx, change ? change->after->declared : version.declared));
   if (!change) {
     TALLYMESH_TRY(const auto ended, tx.get(changes_table, {name}));
@@ -194,6 +196,8 @@ result<void, refusal> store_layout(transaction& tx, const contract_entry& versio
                        {"contract", name},
                        {"phase", std::string(to_string(change->phase))},
                        {"proposal", proposal}});
+  // `tx.put` merges over the stored row. A new phase takes steps again, so null clears the mark
+  // of a change that has waited for rows.
   put(row, "waits", value());
   put_place(row, "since", change->since);
   if (const auto& built = change->built; !built.table.empty()) {

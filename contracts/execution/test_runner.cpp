@@ -204,6 +204,7 @@ private:
     for (const auto& argument :
          encryption::find_arguments(find_contract, contract, action, arguments)) {
       auto clear = convert(argument.type(), *argument.content);
+      // An expected value would confirm a guess, so only a reader of the field may give one.
       if (argument.member == "expect"
           && !argument.column->has_reader(author.party, author.at,
                                           owners_in(*argument.table, argument.row_key)))
@@ -297,6 +298,7 @@ private:
     const auto& nodes = rules_->mesh().parties;
     const auto at = std::find_if(nodes.begin(), nodes.end(),
                                  [&](const auto& each) { return each.name == node_; });
+    // Each operation has a block of its own, so the height serves as its id.
     operation_id id;
     for (std::size_t i = 0; i < sizeof height_; ++i)
       id.raw[id.raw.size() - 1 - i] = static_cast<std::uint8_t>(height_ >> (8 * i));
@@ -312,6 +314,8 @@ private:
   /// Tests can read all rows of their own contract. For others the author's rights apply.
   template <class F>
   auto read(F call) -> decltype(call(std::declval<host&>())) {
+    // A read needs a transaction, and so a block. That block stays empty, and the next
+    // operation uses its height again.
     over_.begin_block(height_ + 1);
     transaction tx(*rules_, over_, below_, facts(), std::min(allowed_, default_operation_gas));
     transaction_host through(code_, tx, *rules_->find_entry(tested_),

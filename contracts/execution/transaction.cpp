@@ -351,6 +351,7 @@ transaction::keys_in_index(const table& table, std::uint8_t index, const value_l
   std::vector<bytes> keys;
   TALLYMESH_CHECK(walk_index(table, index, keys_with(std::move(start), descending),
                              [&](bytes_view, bytes_view row_key) {
+                               // The test at the end would come too late for a limit of 0.
                                if (keys.size() == limit) return false;
                                paid = charge(prices.visited);
                                if (!paid) return false;
@@ -406,6 +407,7 @@ transaction::find_duplicate(const table& table, const bytes& key, const row_view
   std::optional<duplicate_row> found;
   for (const auto index : table.unique) {
     const auto& fields = table.indexes[index];
+    // As in SQL, a row that lacks one of the unique values is no duplicate of any other.
     if (!has_all(table, fields, row)) continue;
     TALLYMESH_CHECK(walk_index(
         table, index, keys_with(index_key(table, fields, row)),
@@ -438,6 +440,7 @@ static std::optional<value_list> values_for(const table& referrer,
 
 result<void, refusal> transaction::check_references(const table& table, const row_view& row) {
   for (const auto& reference : table.references) {
+    // A row that lacks one of the values refers to nothing.
     if (!has_all(table, reference.fields, row)) continue;
     const auto missing = [&] {
       return refuse(outcome::missing_reference, table.fields[reference.fields.front()].name);
@@ -493,6 +496,7 @@ result<void, refusal> transaction::check_relations(const table& table, const byt
 /// counts only if it is still broken at the end. Each violation begins with a write that sees
 /// it. So we remember these writes, and `check_deferred` need not check any others.
 result<void, refusal> transaction::refuse_or_defer(refusal broken, deferred_check later) {
+  // Running out of gas is no broken constraint, and no later write can mend it.
   if (!deferring_step_ || broken.why == outcome::out_of_gas) return broken;
   later.step = *deferring_step_;
   deferred_.push_back(std::move(later));
@@ -514,6 +518,7 @@ result<void, refusal> transaction::check_again(const deferred_check& written) {
 result<void, refusal> transaction::check_deferred() {
   deferring_step_.reset();
   first_change_ = over_.changes();
+  // A row that still waits in `moving_` has a new key that no later write has freed.
   if (!moving_.empty()) {
     const auto& [target, moving] = *moving_.begin();
     return refusal{outcome::conflict, rules().find_table(target.first)->name, moving.step};
@@ -673,6 +678,8 @@ result<bool, refusal> transaction::put_as(std::optional<change_place> identity, 
   if (to.is_dropped) return refuse(outcome::unknown_table, to.name);
   if (!erased_.empty() && erased_.contains({&to, at.key}))
     return refuse(outcome::wrong_state, to.name);
+  // Only a key with a history can have had a row that was erased. A retired key has lost its
+  // history, but the next test refuses it.
   if (at.before.last_change.height != 0) TALLYMESH_CHECK(check_not_erased(to, at.key));
   if (!at.exists() && is_below_floor(to, at.key)) // S42.2
     return refuse(outcome::retired, to.name);
@@ -702,6 +709,8 @@ result<bool, refusal> transaction::put_as(std::optional<change_place> identity, 
   auto moved = merged.entries_moved(at.key);
   TALLYMESH_CHECK(
       write(to, std::move(at.key), std::move(at.before), merged.take(), moved, at.at));
+  // `write` takes a row under a free key for a new one. A row that has moved here, or was
+  // deleted earlier in this transaction, must keep its identity (see `identity_at`).
   if (identity) over_.continue_row(*identity);
   ++effects_.stored;
   return true;
@@ -812,11 +821,14 @@ result<void, refusal> transaction::rekey(const table& table, std::span<const val
     tallymesh::put(row, field.name, old != nullptr ? *old : value()); // null: not its default
   }
   TALLYMESH_CHECK(remove(table, key));
+  // The delete is the last change so far, so its index is `changes() - 1`.
   departures_.insert(over_.changes() - 1);
   moving_row moving{std::move(row), before.created, over_.changes() - 1, 0,
                     deferring_step_.value_or(0)};
   TALLYMESH_TRY(moving.keys, row_keys::note_departure(*this, table, old_key, before.created,
                                                       {over_.height(), moving.departure}));
+  // The old key is free now, so a row that waits for it can come in. Our own row then waits for
+  // its new key, and is admitted at once if that is free. Only one row can wait for a key.
   TALLYMESH_CHECK(admit(table, old_key));
   if (!moving_.try_emplace({table.full_name, new_key}, std::move(moving)).second)
     return refuse(outcome::conflict, table.name);
@@ -850,6 +862,7 @@ result<void, refusal> transaction::retire(const table& table, keyed_row stored,
                                           retirement kind) {
   auto& [key, before] = stored;
   std::vector<index_change> moved;
+  // A deleted key retires, too. It has neither referrers nor index entries.
   if (before.row) {
     TALLYMESH_CHECK(check_referrers(table, row_view(*before.row)));
     append_index_changes(table, {.table = table.full_name, .key = key, .before = before.row},

@@ -345,7 +345,8 @@ public:
   result<void, refusal> charge_hiding(const table& table, std::size_t rows);
   std::uint64_t gas_used() const { return gas_used_; }
   std::uint64_t gas_limit() const { return gas_limit_; }
-  /// For a small read that older VMs do not pay for.
+  /// For a small read that older VMs do not pay for. Charging for it would change the gas of
+  /// old blocks that are executed again.
   auto without_gas(const auto& reading) {
     const auto used = gas_used_;
     auto out = reading();

@@ -16,6 +16,7 @@ result<shared_bytes, refusal> transaction::converted(const contract_entry& versi
                                                      bytes_view key, bytes_view row,
                                                      std::uint64_t max_gas) {
   TALLYMESH_CHECK(charge_validation(to.fields));
+  // `convert_row` decodes the row, and encodes it again.
   TALLYMESH_CHECK(charge(2 * (prices.value * row_view(row).size() + prices.byte * row.size())));
   const auto granted = std::min(max_gas, gas_limit_ - gas_used_);
   auto left = granted;
@@ -26,6 +27,8 @@ result<shared_bytes, refusal> transaction::converted(const contract_entry& versi
 
 result<void, refusal> transaction::make_present(const table& table, bytes_view key,
                                                 held_row& stored) {
+  // An operation reads the present state, which the highest height stands for. So a conversion
+  // applies only until its last step has run.
   if (!table.conversion || !stored.row
       || !table.conversion->applies_to(stored.last_change, UINT64_MAX))
     return {};
@@ -61,6 +64,7 @@ result<void, refusal> transaction::add_new_entries(const table_change& change, c
   }
   const auto first = to.size();
   append_entries(*plan.after, plan.added, key, row, /*add=*/true, to);
+  // `append_entries` has added one entry for each index of `plan.added`, in that order.
   for (std::size_t i = 0; i < plan.added.size(); ++i)
     if (to[first + i].index_key.size() > limits::max_ordered_index_key_bytes)
       return refuse(outcome::key_too_long,
@@ -113,6 +117,7 @@ transaction::other_entries_moved(const table_change& change, const bytes& key,
   TALLYMESH_CHECK(remove_other_entries(change, key, before, moved));
   if (after && change.phase == change_phase::building) {
     if (const auto fits = add_new_entries(change, key, *after, moved); !fits) {
+      // A check that has used up the gas has not shown that the row is at fault.
       if (gas_used_ == gas_limit_) return refuse(outcome::out_of_gas, "");
       return refuse(outcome::breaks_next_version,
                     std::string(to_string(fits.error().why)) + " " + fits.error().detail);
@@ -134,14 +139,15 @@ result<void, refusal> transaction::follow_change(const table& table, const bytes
     TALLYMESH_CHECK(remove_other_entries(change, key, stored, moved));
   }
   // A row that does not fit gets its entries, too. Otherwise a later duplicate of it would go
-  // unnoticed.
+  // unnoticed. If only a key length or a constraint has failed, they are in `moved` already.
   if (!fits && moved.empty())
     TALLYMESH_CHECK(append_new_entries(change, key, *stored.row, /*add=*/true, moved));
   const bool is_run = change.phase == change_phase::building && change.plan.builds_in_runs();
   TALLYMESH_CHECK(charge((is_run ? run_entry_gas : step_entry_gas) * moved.size()));
   auto present = stored;
   TALLYMESH_CHECK(make_present(table, key, present));
-  // `write` finds the entries to remove by itself, so `moved` is not needed then.
+  // While finishing, a row whose new form differs is rewritten. `write` finds the entries to
+  // remove by itself, so `moved` is not needed then.
   if (!has_same_fields(*stored.row, *present.row))
     return write(table, key, stored, std::move(present.row), {});
   over_.change_entries(moved);

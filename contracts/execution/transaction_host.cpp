@@ -65,6 +65,7 @@ static void note_key_read(transaction& tx, const table& table,
 
 static void note_rows_read(transaction& tx, const table& table,
                            const std::vector<value_map>& rows) {
+  // A result cannot name so many rows, so it names their whole table (the empty key).
   if (rows.size() > max_source_rows) return tx.note_read(table, {});
   for (const auto& row : rows)
     note_key_read(tx, table, key_of(table, row));
@@ -111,6 +112,8 @@ result<std::vector<value_map>, refusal> transaction_host::range(std::string_view
   TALLYMESH_TRY(const auto definition, readable_table(table));
   TALLYMESH_TRY(auto first, transaction::encode_prefix(*definition, definition->key, from));
   TALLYMESH_TRY(auto last, transaction::encode_prefix(*definition, definition->key, to));
+  // `to` is inclusive, and can have only the first values of a key. So the range ends after the
+  // last key that begins with it.
   const key_range run{std::move(first), keys_with(std::move(last)).to, requested.descending};
   TALLYMESH_CHECK(tx_.charge(run_searches_gas));
   TALLYMESH_TRY(auto rows, tx_.range(*definition, run, requested.limit));
@@ -127,13 +130,16 @@ result<void, refusal> transaction_host::take_ciphertexts(const action& called,
       tx_.charge((prices.look_up + prices.comparison * max_fields) * called.encrypted.size()));
   ciphertexts_ = encryption::find_arguments([&](auto) { return &running_.declared; },
                                             running_.declared.name, called.name, params);
+  // A calling contract cannot encrypt. It could only pass a ciphertext that was made for
+  // another place, and would not open here.
   if (!caller_.empty() && !ciphertexts_.empty())
     return refuse(outcome::wrong_type, ciphertexts_.front().name);
   return {};
 }
 
-/// Refuses an encrypted value unless the row has it already, or it was encrypted for this
-/// place. Nobody could read any other.
+/// Refuses an encrypted value unless the row has it already, or it is a parameter that was
+/// encrypted for this row and field. A ciphertext from any other place would not open here, so
+/// nobody could read it.
 result<value_map, refusal> transaction_host::with_ciphertexts(const table& to, value_map row) {
   TALLYMESH_TRY(const auto key, key_of(to, row));
   TALLYMESH_TRY(const auto held, tx_.held(to, key));

@@ -63,6 +63,8 @@ result<void, refusal> change_scopes(account& account, const value_map& arguments
   for (const auto& each : list_in(arguments, "revoke_scopes")) {
     const auto parsed = account_scope::from_text(each.to_text());
     if (!parsed) return refused("bad_scope");
+    // The account can have the scope only as part of a wider one. That is refused below, and
+    // not here, because this operation may also revoke the wider one.
     if (!account.granted.remove(*parsed) && !account.scopes().includes(*parsed))
       return refused("no_such_scope");
     revoked.push_back(*parsed);
@@ -144,6 +146,7 @@ result<void, refusal> store(transaction& tx, node_index home, const std::string&
   TALLYMESH_CHECK(change_all(
       tx, party, [&](account_map& all) { all.insert_or_assign(name, std::move(account)); }));
   if (!has_administrator(party)) return refused("last_administrator");
+  // The party's key is that of its account `admin`, so it follows a change of that key.
   if (const auto& key = party.accounts->at(name).key; party.must_sign() && name == "admin")
     party.key = key;
   return set_mesh(tx, std::move(mesh));
@@ -183,6 +186,7 @@ result<void, refusal> add(transaction& tx, const value_map& arguments) {
   account.key = key_in(arguments);
   account.is_admin = flag_in(arguments, "admin").value_or(false);
   TALLYMESH_CHECK(grant(account, list_in(arguments, "roles")));
+  // A new account has the scope `read`, unless the arguments list its scopes.
   if (find(arguments, "scopes") != nullptr) account.granted = {};
   TALLYMESH_CHECK(grant_scopes(account, list_in(arguments, "scopes")));
   return store(tx, home, name, std::move(account));

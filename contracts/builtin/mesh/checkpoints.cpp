@@ -15,6 +15,8 @@ bool is_by_voter(const transaction& tx) {
 /// The checkpoints that began after `since_ms`, and the one before them; the newest first.
 static result<std::vector<value_map>, refusal> begun_since(transaction& tx,
                                                            std::int64_t since_ms) {
+  // We do not know how many there are, so the limit grows until a page has an older one, or
+  // reaches the start of the table.
   for (std::size_t limit = 8;; limit *= 4) {
     TALLYMESH_TRY(auto rows, tx.range(checkpoints_table, {}, limit, /*descending=*/true));
     const auto older = std::ranges::find_if(
@@ -37,10 +39,14 @@ result<void, refusal> begin(transaction& tx) {
   // administrators of each voter can order one more in a week.
   for (const auto& each : earlier) {
     if (number_in(each, "time_ms") <= facts.time_ms - interval_ms) break;
+    // A voter's request has nothing to do if this week has a checkpoint. An order has nothing
+    // to do if its block is a checkpoint already.
     if (!is_ordered || number_in(each, "height") == height) return {};
     if (text_in(each, "ordered_by") == facts.author.party)
       return refuse(outcome::refused_by_contract, "too_often");
   }
+  // S39.1: a node that joins derives the indexes from the rows, which is not possible in the
+  // middle of a change in steps.
   TALLYMESH_TRY(const auto changes, tx.range(changes_table, {}, SIZE_MAX));
   if (std::ranges::any_of(changes, is_taking_steps))
     return refuse(outcome::wrong_state, "changes");

@@ -30,12 +30,15 @@ present_invalid_rows(transaction& tx, const value_map& recorded) {
 result<bool, refusal> delete_invalid_row(transaction& tx, const value_map& recorded,
                                          node_index creator, std::uint64_t end_gas) {
   bool has_deleted = false;
+  // Each round deletes one row, the deepest referrer first, and the invalid row itself last.
+  // That row is checked in each round, because it must stay if it fits by now.
   while (tx.gas_used() < end_gas) {
     TALLYMESH_TRY(const auto present, present_invalid_rows(tx, recorded));
     if (present.empty()) break;
     const auto removed =
         tx.remove_last_referrer(*tx.rules().find_table(text_in(recorded, "table")),
                                 *find(recorded, "row_key")->as<bytes>(), creator);
+    // A row on the way must not be deleted. That is no error, and the record stays.
     if (!removed && removed.error().why == outcome::forbidden) break;
     TALLYMESH_CHECK(removed);
     has_deleted = true;
@@ -119,6 +122,7 @@ result<remaining_invalid_rows, refusal> recheck_invalid_rows(transaction& tx,
     TALLYMESH_TRY(const auto added, recheck_invalid_row(tx, recorded));
     remaining.count += added;
     remaining.has_changed = remaining.has_changed || added != 0;
+    // `added` is negative exactly if this record was removed.
     is_resolved_so_far = is_resolved_so_far && added < 0;
     if (added > 0) remaining.first = prefix; // the other row of a duplicate can be anywhere
     if (tx.gas_used() >= end_gas) break;

@@ -97,6 +97,8 @@ result<void, refusal> close(transaction& tx, const value_map& proposal, decision
   const auto if_any = [](std::string text, std::size_t max_bytes) {
     return text.empty() ? value() : value(clipped(std::move(text), max_bytes));
   };
+  // Everybody can read mesh.proposals, and a key can be confidential. So the proposal names the
+  // row only if its table is public. mesh.invalid_rows shows it to those who may read it.
   if (auto& about = decision.about; about.row_key) {
     TALLYMESH_CHECK(record_invalid_rows(tx, text_in(proposal, "id"), {about}));
     if (!may_read(*tx.rules().find_table(about.table), the_public)) about.row.clear();
@@ -182,7 +184,8 @@ result<void, refusal> open_proposal(transaction& tx, std::string_view kind,
   constexpr std::int64_t day_ms = 86'400'000;
   const auto& facts = tx.facts();
   const auto id = row_id(full_name(facts.author), facts.operation);
-  // A contract can propose twice in one operation.
+  // The chain forgets old operation ids (S42.1), so an author can use one again. The new
+  // proposal would then take over the row and the votes of the old one.
   TALLYMESH_TRY(const auto taken, row_of(tx, "mesh.proposals", id));
   if (taken) return refuse(outcome::not_unique, "id");
   // Only a proposal with a source has to be verified before it can be accepted.
@@ -404,6 +407,7 @@ result<void, refusal> store_current_version(transaction& tx, std::string_view na
                 tx.get("mesh.versions", value_list{now.name, digest_value(now.source)}));
   if (recorded) return {};
   TALLYMESH_CHECK(store_source(tx, now.source, entry->source));
+  // A version of genesis has the height 0, and no proposal.
   return record_version(tx, now, std::int64_t{0}, {});
 }
 
@@ -415,6 +419,8 @@ result<void, refusal> record_active(transaction& tx, const contracts::contract& 
                        {"proposal", text_in(proposal, "id")},
                        {"state", frozen ? "frozen" : "active"},
                        {"version", std::int64_t{contract.version}}});
+  // A new version does not freeze or unfreeze the contract. So the row keeps the proposal that
+  // last did (the kind "freeze" looks it up), and open proposals about that stay valid.
   TALLYMESH_TRY(auto state_set_by, is_about_state(text_in(proposal, "kind"))
                                        ? result<value, refusal>(text_in(proposal, "id"))
                                        : base_proposal_of(tx, "freeze", contract.name));
@@ -430,6 +436,7 @@ result<std::string, refusal> why_outdated(transaction& tx, const value_map& prop
   const auto& contract = text_in(proposal, "contract");
   if (is_about_state(kind) && tx.rules().is_frozen(contract) == (kind == "freeze"))
     return std::string("same_state");
+  // The proposer's party may have left the mesh.
   if (!is_member(tx.rules().mesh(), text_in(proposal, "party"))) return std::string("outdated");
   if (kind == "rules") {
     TALLYMESH_TRY(const auto met, will_meet(tx, proposal));
@@ -454,6 +461,8 @@ result<value, refusal> count_migrations(transaction& tx, const contracts::contra
   TALLYMESH_TRY(const auto before,
                 tx.get("mesh.versions", value_list{now.name, or_null(proposal, "base")}));
   TALLYMESH_INVARIANT(before.has_value()); // see store_current_version
+  // `runs_migrate` says no once the version is in mesh.versions, so it must be asked before
+  // that.
   TALLYMESH_TRY(const bool has_run_function, runs_migrate(tx, now));
   const bool has_migrated =
       has_run_function
@@ -547,6 +556,7 @@ public:
     TALLYMESH_CHECK(close(tx_, proposal_, std::move(why)));
     TALLYMESH_TRY(const auto progress, row_of(tx_, progress_table, id_));
     auto undoing = change();
+    // Undoing must know how far building has come, to tell which rows have new index entries.
     undoing.built = {undoing.since, text_in(*progress, "table"), cursor_in(*progress)};
     undoing.phase = change_phase::undoing;
     undoing.since = tx_.next_place();
@@ -629,6 +639,8 @@ private:
   result<void, refusal> end() {
     const bool has_switched = change().phase == change_phase::finishing;
     auto version = has_switched ? *change().after : *change().before;
+    // After finishing, all rows are rewritten. The conversion stays on record for reads at
+    // earlier heights.
     for (auto& each : version.declared.tables)
       if (has_switched && each.conversion) each.conversion->until = tx_.facts().height;
     put_in_force(std::move(version));
@@ -679,6 +691,7 @@ result<void, refusal> install(transaction& tx, const value_map& proposal) {
   };
   TALLYMESH_TRY(auto why, as_migration(tx, proposal, activate_source));
   if (why) {
+    // This also takes back what `store_current_version` has written.
     tx.rewind(before);
     return close(tx, proposal, refusal_for(std::move(*why)));
   }
@@ -736,6 +749,7 @@ result<void, refusal> decide(transaction& tx, value_map proposal) {
   TALLYMESH_TRY(const auto rules, rules_for(tx, text_in(proposal, "contract")));
   TALLYMESH_TRY(const auto votes, count_votes(tx, id, rules));
   const auto nodes = tx.rules().mesh().voters();
+  // It is rejected if the voters that have not said no are too few to approve it.
   const bool is_rejected = votes.no + rules.approvals > nodes;
   if (is_activating(proposal))
     return is_rejected ? stepwise_change(tx, proposal).abandon({"refused", "cancelled"})
@@ -745,6 +759,7 @@ result<void, refusal> decide(transaction& tx, value_map proposal) {
   if (is_rejected) return close(tx, proposal, {"refused", "voted_against"});
   if (text_in(proposal, "state") == "verifying") {
     TALLYMESH_TRY(const auto verdicts, count_verdicts(tx, id));
+    // In the same way, too few voters can be left for the required good verdicts.
     if (verdicts.no + rules.verdicts > nodes) {
       TALLYMESH_TRY(auto node, first_negative_verdict(tx, id));
       return close(tx, proposal, {"refused", "verification_failed", {}, std::move(node)});
@@ -843,6 +858,7 @@ result<void, refusal> advance(transaction& tx, const value_map& arguments) {
   if (text_in(*progress, "phase") == "done") return {};
   const auto step = number_in(*progress, "step"), asked = number_in(arguments, "step");
   if (asked > step) return refuse(outcome::wrong_state, "step");
+  // The gates are the multiples of `gate_steps`, so this rounds the next step up.
   const auto gate = (step + gate_steps - 1) / gate_steps * gate_steps;
   const auto names = names_in(text_in(*progress, "ready"));
   TALLYMESH_CHECK(tx.charge_party_searches(names.size()));
@@ -868,6 +884,7 @@ result<void, refusal> advance(transaction& tx, const value_map& arguments) {
   if (!runs_step) return {};
   TALLYMESH_CHECK(tx.allow_long_work());
   const transaction::separate_gas budget(tx, tx.gas_of_activation());
+  // After this step, each voter asks for the next one, up to `max_requests_for_step` times.
   for (int request = 0; request < max_requests_for_step; ++request)
     TALLYMESH_CHECK(tx.expect_answers(&mesh_facts::party::votes, 0));
   TALLYMESH_TRY(const auto proposal, row_of(tx, "mesh.proposals", id));
@@ -961,6 +978,8 @@ unverified(transaction& tx, std::string_view node, std::int64_t now_ms, std::siz
   std::vector<value_map> all;
   for (const std::string state : {"verifying", "voting", "refused"})
     TALLYMESH_CHECK(add_waiting(tx, state, node, now_ms, all));
+  // The first proposal of each quota goes to the front, so that the many proposals of one node
+  // cannot delay those of the others.
   std::set<std::string> quotas;
   std::vector<const value_map*> ordered, later;
   for (const auto& each : all) {

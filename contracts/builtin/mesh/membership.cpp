@@ -50,6 +50,8 @@ result<void, refusal> seal(transaction& tx) {
   TALLYMESH_CHECK(tx.charge(copying_gas(now)));
   auto next = now;
   if (!next.seal_if_ready()) return {};
+  // A node that has offered gets a new vote key with this set, so its vote key is no longer
+  // older than its link key.
   for (const auto& each : now.parties)
     if (each.offered) TALLYMESH_CHECK(set_field(tx, each.name, "rekeyed", {}));
   return set_mesh(tx, std::move(next));
@@ -123,6 +125,8 @@ result<void, refusal> clear_needless_offers(transaction& tx, mesh_facts& mesh) {
   for (const auto& each : mesh.parties) {
     if (!each.offered) continue;
     TALLYMESH_TRY(const auto row, row_of(tx, each.name));
+    // An epoch is still needed if a candidate wants to join, or a rekeyed voter has offered its
+    // new vote key.
     if (each.role == node_role::candidate || find(row, "rekeyed")) return {};
   }
   for (auto& each : mesh.parties)
@@ -134,6 +138,7 @@ result<void, refusal> clear_needless_offers(transaction& tx, mesh_facts& mesh) {
 result<void, refusal> add_node(transaction& tx, mesh_facts mesh, const value_map& arguments) {
   const auto& name = text_in(arguments, "name");
   const auto existing = mesh.index_of(name);
+  // An existing name is accepted only for a hosted party that has no node, or a retired one.
   if (existing && (!mesh.parties[*existing].host || mesh.parties[*existing].has_valid_keys()))
     return refused("name_taken"); // S19.1
   if (!is_party_name(name)) return refused("bad_name");
@@ -159,10 +164,13 @@ result<void, refusal> remove_node(transaction& tx, mesh_facts mesh,
                                   const value_map& arguments) {
   TALLYMESH_TRY(const auto node, subject_of(mesh, arguments));
   if (node->role == node_role::leaving) return refused("already_leaving");
+  // Only a voter, or a candidate that has offered a key, counts for the next voter set. A voter
+  // stays until that set is sealed, while any other node retires at once.
   const bool in_next_voter_set = node->votes() || node->offered;
   node->role = node->votes() ? node_role::leaving : node_role::retired;
   node->offered.reset();
   if (in_next_voter_set) {
+    // Without a leaving voter, the set does not shrink, and after a recovery it may stay small.
     if (count(mesh, node_role::leaving) > 0
         && projected(mesh, /*all_start=*/false).voters() < min_voters)
       return refused("too_few_voters"); // S19.3
@@ -194,6 +202,8 @@ result<void, refusal> rekey_node(transaction& tx, mesh_facts mesh, const value_m
   node->rekeyed_epoch = mesh.newest.epoch;
   TALLYMESH_CHECK(set_mesh(tx, std::move(mesh)));
   const auto& name = text_in(arguments, "name");
+  // Only a voter has a vote key and votes, which a thief could have used. `rekeyed` says that
+  // the key must be replaced, and `rekeyed_ms` voids the earlier votes.
   if (!has_vote_key) return {};
   return tx.put(
       members_table,
@@ -236,6 +246,7 @@ result<void, refusal> set_parties(transaction& tx, mesh_facts mesh,
 result<void, refusal> upgrade_vm(transaction& tx, mesh_facts mesh, const value_map& arguments) {
   const vm_id requested{text_in(arguments, "version"), raw_in<digest>(arguments, "prices")};
   if (requested == mesh.next_vm.value_or(mesh.newest.vm)) return refused("same_vm");
+  // Naming the VM in force takes a selection back. Otherwise no version can be skipped.
   if (requested != mesh.newest.vm && requested.number() != mesh.newest.vm.number() + 1)
     return refused("not_next_version");
   mesh.next_vm = requested;
@@ -294,7 +305,8 @@ result<vote_count, refusal> count_votes(transaction& tx, const std::vector<value
 /// S20.5: a thief can write to the lane of a rekeyed node until the closing block.
 result<void, refusal> check_not_rekeyed(transaction& tx) {
   TALLYMESH_TRY(const auto row, row_of(tx, std::string(tx.facts().author.party)));
-  // The sealing clears `rekeyed` a few blocks before the new key is in force.
+  // The sealing clears `rekeyed` a few blocks before the new key is in force. In these blocks,
+  // only `rekeyed_ms` is left, so each node that was ever rekeyed is refused.
   if (find(row, is_newest_epoch(tx) ? "rekeyed" : "rekeyed_ms")) return refused("rekeyed");
   return {};
 }
@@ -331,6 +343,8 @@ result<void, refusal> cast_vote(transaction& tx, const std::string& action, deci
   if (!decided) tx.limit_activation(dry_run_gas);
   TALLYMESH_CHECK(tx.charge(copying_gas(mesh)));
   TALLYMESH_CHECK(decide(tx, mesh, arguments));
+  // Only these decisions change who can propose and approve. `mesh` still refers to the facts
+  // from before the change.
   if (decide == add_node || decide == remove_node || decide == keep_node
       || decide == set_parties)
     TALLYMESH_CHECK(check_rules(tx, mesh));
@@ -341,6 +355,7 @@ result<void, refusal> cast_vote(transaction& tx, const std::string& action, deci
     TALLYMESH_CHECK(seal(tx));
   } else {
     tx.rewind(before);
+    // The subject is the digest of the list, so only the first vote for it has to publish it.
     if (decide == set_parties && rows.empty())
       TALLYMESH_CHECK(parties::publish(tx, subject, arguments));
     TALLYMESH_CHECK(
@@ -391,6 +406,8 @@ result<void, refusal> ready(transaction& tx, node_index number, const value_map&
   const auto& self = mesh.parties[number];
   TALLYMESH_CHECK(check_offer(tx, self, arguments));
   TALLYMESH_TRY(const auto row, row_of(tx, self.name));
+  // `alone` means that this offer would cause an epoch that nothing else needs. S21.4 allows
+  // that once an hour, but a rekeyed node must be able to replace its vote key at once.
   const bool alone = self.votes() && !mesh.needs_epoch() && !find(row, "rekeyed");
   if (alone && tx.facts().time_ms < may_ask_at_ms(row))
     return refuse(outcome::wrong_state, "too_soon"); // S21.4
@@ -406,6 +423,7 @@ result<void, refusal> started(transaction& tx, node_index number) {
     return refuse(outcome::no_change, "");
   auto next = tx.rules().mesh();
   next.parties[number].role = node_role::observer;
+  // A hosted party is served by its own node from now on.
   next.parties[number].host.reset();
   return set_mesh(tx, std::move(next));
 }
@@ -441,6 +459,8 @@ digest arguments_digest_of(value_map arguments) {
 result<void, refusal> recover(transaction& tx, const recovery_terms& terms) {
   const auto& next = terms.next;
   auto mesh = tx.rules().mesh();
+  // A voter set for this epoch may have been sealed already. `set_mesh` never overwrites the
+  // row of an epoch, so that row must go first.
   if (mesh.newest.epoch == next.epoch)
     TALLYMESH_CHECK(tx.remove(epochs_table, {std::int64_t{next.epoch}}));
   for (node_index i = 0; i < mesh.parties.size(); ++i) {
@@ -448,6 +468,8 @@ result<void, refusal> recover(transaction& tx, const recovery_terms& terms) {
     TALLYMESH_CHECK(clear_offer(tx, node));
     if (std::ranges::count(terms.excluded, i) > 0 && node.has_valid_keys())
       node.role = node_role::leaving;
+    // A voter of the recovered set has a new vote key. If it also has its present link key
+    // there, its rekeying is complete.
     if (const auto* voter = next.find(i); voter && voter->link_key == node.link_key)
       if (const auto row = row_of(tx, node.name); row && find(*row, "rekeyed"))
         TALLYMESH_CHECK(set_field(tx, node.name, "rekeyed", {}));

@@ -66,6 +66,8 @@ result<bool, refusal> change(transaction& tx, mesh_facts::party& party,
   if (party.has_valid_keys() && (moves || changes_key || requested.leaves))
     return requested.refused("has_node");
   if (changes_tier) party.at = *requested.at;
+  // An entry that leaves names no host, so this also removes the host. The limits were set by
+  // the old host, and end with it.
   if (moves || requested.leaves) {
     party.host = requested.host;
     party.limits = {};

@@ -44,6 +44,8 @@ public:
         TALLYMESH_CHECK(tx_.charge(prices.value * table_.key.size()));
         const auto prefix = prefix_of(each.key);
         if (prefix && !is_old(each)) {
+          // All further keys of this prefix are too new, so we go on behind it. An empty end
+          // means that no key can follow.
           next = keys_with(*prefix).to;
           if (next->empty()) next.reset();
           break;
@@ -78,6 +80,7 @@ private:
 
   bool is_old(const transaction::keyed_row& stored) const {
     if (table_.retire) return is_below_floor(table_, stored.key, floor_);
+    // The row exists, because deliveries are never deleted, and a retired one leaves no key.
     return day_of(number_in(stored_row(*stored.held.row), "distributed_ms")) < floor_;
   }
 
@@ -92,6 +95,7 @@ private:
     // and a range of that pass can begin right after it. So this row ends our range.
     const bool ends_range = is_below_floor(table_, stored.key, previous_floor_);
     if (!table_.retire && distribution::is_open(stored_row(*stored.held.row))) return {};
+    // No list means that the row must stay, because its settlement is not final.
     TALLYMESH_TRY(const auto books, settlement::rows_to_retire(tx_, table_, stored.key));
     if (!books) return {};
     if (auto done = tx_.retire(table_, std::move(stored), kind); !done)
@@ -134,6 +138,9 @@ result<void, refusal> step(transaction& tx, const value_map& arguments) {
   const auto height = static_cast<std::int64_t>(tx.facts().height);
   const auto due = due_floor(tx.rules(), *table, tx.facts().time_ms);
   const auto* cursor = find(progress, "cursor");
+  // The step is refused if nothing may retire, if the voter is ahead of the chain, if this
+  // block has a step for the table already, or if no pass is running and the floor need not
+  // rise.
   if (due.empty() || number_in(arguments, "step") > number
       || number_in(progress, "height") == height
       || (cursor == nullptr && due <= text_in(progress, "floor")))

@@ -37,6 +37,7 @@ void clear_group(positions group, payments& into) {
   };
   std::sort(group.begin(), group.end(), by_size);
   if (group.empty()) return;
+  // The largest debtor is first and the largest creditor last, and we work inwards.
   for (std::size_t debtor_index = 0, creditor_index = group.size() - 1;
        debtor_index < creditor_index;) {
     auto& debtor = group[debtor_index];
@@ -72,6 +73,8 @@ void clear_exactly(const positions& open, payments& into) {
   const auto sets = std::size_t{1} << count;
   std::vector<wide> sum(sets, 0);
   std::vector<std::uint8_t> max_groups(sets, 0);
+  // Bit i of `set` stands for `open[i]`. `set & (set - 1)` is the set without its lowest
+  // member.
   for (std::size_t set = 1; set < sets; ++set) {
     const auto lowest = static_cast<std::size_t>(std::countr_zero(set));
     sum[set] = sum[set & (set - 1)] + open[lowest].units;
@@ -80,6 +83,9 @@ void clear_exactly(const positions& open, payments& into) {
         max_groups[set] = std::max(max_groups[set], max_groups[set ^ (std::size_t{1} << i)]);
     if (sum[set] == 0) ++max_groups[set];
   }
+  // Now we find the groups. We take members out of the full set one by one, each time so that
+  // the rest still has the best partition. Whenever the rest adds up to zero, so do the members
+  // that were taken since the last time, and they form a group.
   positions group;
   for (auto set = sets - 1; set != 0;) {
     const auto remaining_groups =
@@ -104,6 +110,7 @@ std::vector<net_payment> fewest_payments(std::vector<net_position> open) {
   check(open);
   std::erase_if(open, [](const net_position& x) { return x.units == 0; });
   payments cleared;
+  // Clearing pairs can leave few enough parties for the exact search, so we test twice.
   if (open.size() > exact_netting_parties) clear_pairs(open, cleared);
   if (open.size() > exact_netting_parties)
     clear_group(std::move(open), cleared);

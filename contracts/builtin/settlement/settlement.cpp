@@ -127,6 +127,7 @@ result<void, refusal> guard(transaction& tx, const table& where, const bytes& ro
   if (!closed.exists()) return {};
   const auto state = closed.row().text("state");
   if (state == "closed") return refuse(outcome::settled, where.name);
+  // The entry is disputed, so the row may change. Only the first change has to be recorded.
   if (state == "changed") return {};
   TALLYMESH_CHECK(tx.put(std::move(closed), {{"record", record}, {"state", "changed"}}));
   return {};
@@ -196,6 +197,7 @@ static result<void, refusal> replace(transaction& tx, postings& books, const val
                                              {"payer", payer},
                                              {"number", number_in(entry, "number")},
                                              {"state", "replaced"}})));
+  // The dispute has taken the amount and the entry out of the statement already.
   return change_statement(tx, {.period = text_in(entry, "period"),
                                .currency = text_in(entry, "currency"),
                                .payer = payer,
@@ -352,6 +354,8 @@ static result<void, refusal> transfer_by_party(transaction& tx, arguments params
   TALLYMESH_TRY(auto row, row_to_settle(tx, transfer, currency));
   const auto* corrects = find(params, "corrects");
   if (corrects != nullptr && !corrects->is_null()) {
+    // `corrects` is only for entries without a row. An entry with a row is corrected by
+    // settling that row again, which also locks it again.
     if (!row.record.empty()) return refuse(outcome::malformed_arguments, "corrects");
     TALLYMESH_TRY(auto entry,
                   entry_named(tx, currency.name, transfer.from, number_in(params, "corrects")));
@@ -384,6 +388,7 @@ static result<void, refusal> define_currency(transaction& tx, arguments params) 
   TALLYMESH_TRY(const auto all, tx.range("settlement.currencies", {}, max_currencies));
   if (!existing && all.size() == max_currencies)
     return refuse(outcome::out_of_range, "currency");
+  // A new currency starts in the open period that was opened last.
   TALLYMESH_TRY(const auto open, tx.find("settlement.periods", periods_by_state, {"open"}, 1,
                                          /*descending=*/true));
   auto row = make_row({{"currency", name},
@@ -391,6 +396,7 @@ static result<void, refusal> define_currency(transaction& tx, arguments params) 
                        {"limit", amount(units_in(params, "limit"))}});
   if (!existing && !open.empty()) put(row, "period", text_in(open.front(), "period"));
   TALLYMESH_CHECK(tx.put("settlement.currencies", row));
+  // The first currency becomes the default of the mesh.
   if (!all.empty()) return {};
   return tx.put("settlement.book", make_row({{"book", "main"}, {"currency", name}}));
 }
@@ -412,6 +418,7 @@ static result<void, refusal> set_limit(transaction& tx, arguments params) {
 // --- who reads the books
 
 bool is_book(const table& declared) {
+  // In settlement.lua, the books are the tables that have "author" among their readers.
   return declared.contract_name() == "settlement"
          && std::ranges::count(declared.readers, grantee::kind::author, &grantee::type) > 0;
 }

@@ -55,8 +55,8 @@ result<void, refusal> settle_for(transaction& tx, std::string_view calling_contr
 result<void, refusal> guard(transaction& tx, const table& where, const bytes& row_key);
 
 using row_list = std::vector<std::pair<const table*, bytes>>; ///< with the encoded key
-/// S42.4: the rows of the books that retire with this row. None if it must stay, because its
-/// entry is disputed or its period is open.
+/// S42.4: the rows of the books that retire with this row. None if it must stay, because the
+/// statement that has its entry is not confirmed by both parties yet.
 result<std::optional<row_list>, refusal> rows_to_retire(transaction& tx, const table& where,
                                                         const bytes& row_key);
 

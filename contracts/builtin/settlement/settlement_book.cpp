@@ -88,6 +88,8 @@ result<void, refusal> postings::commit() {
             [](const account& a, const account& b) { return a.party < b.party; });
   for (const auto& holder : accounts_) {
     total_change += wide(holder.balance) - holder.balance_before;
+    // A party can be beyond its limit, because the limit was lowered. So only a change that
+    // lowers its balance is refused.
     if (holder.balance < holder.balance_before && wide(holder.balance) + holder.limit < 0)
       return refuse(outcome::limit_exceeded, holder.party);
   }
@@ -158,6 +160,8 @@ result<void, refusal> change_statement(transaction& tx, const statement_change& 
                                              {"entries", entries},
                                              {"period", change.period},
                                              {"revision", revision}}));
+  // Positions and payments exist only once the period is closed. Then they must follow each
+  // change of a statement.
   if (change.in_open_period) return {};
   TALLYMESH_TRY(const auto closed, is_closed(tx, change.period));
   if (!closed) return {};
@@ -174,6 +178,7 @@ open_positions(transaction& tx, const std::string& period, const std::string& cu
                 tx.range("settlement.positions", {period, currency}, limits::max_members));
   std::vector<net_position> open;
   for (const auto& each : rows) {
+    // `paid` has the opposite sign of `net`, so their sum is what remains to be paid.
     TALLYMESH_TRY(const auto left,
                   add(units_in(each, "net"), units_in(each, "paid"), "amount"));
     open.push_back({text_in(each, "party"), left});

@@ -1,4 +1,6 @@
-// Actions on periods: opening and closing, statements, disputes, payments.
+// The actions of the contract `settlement` on periods: opening and closing, statements,
+// disputes and payments. It also has the checks before a party leaves the mesh. The
+// declarations are in settlement_book.hpp.
 #include "contracts/builtin/settlement/settlement_book.hpp"
 
 #include <algorithm>
@@ -102,6 +104,7 @@ static result<void, refusal> close_for(transaction& tx, const std::string& perio
   TALLYMESH_CHECK(check_zero_sum(tx, currency));
   TALLYMESH_CHECK(enter_positions(tx, period, currency));
   TALLYMESH_CHECK(renew_payments(tx, period, currency));
+  // If this period was the default for new entries, `next` takes its place.
   if (text_in(currency_row, "period") != period) return {};
   return set_current(tx, currency, next);
 }
@@ -251,6 +254,7 @@ result<void, refusal> cancel(transaction& tx, arguments params) {
   // Only the payee can give up its claim.
   TALLYMESH_TRY(const auto entry, disputed_entry(tx, params, "payee"));
   auto change = change_by(entry);
+  // The dispute has taken the entry out of the statement, but not out of the balances.
   change.disputed = -1;
   TALLYMESH_TRY(const auto currency, read_currency(tx, change.currency));
   postings books(tx, currency);
@@ -306,6 +310,7 @@ result<void, refusal> paid(transaction& tx, arguments params) {
   const auto units = units_in(params, "amount");
   TALLYMESH_CHECK(check_amount(currency, units));
   const auto &period = text_in(params, "period"), &payer = text_in(params, "from");
+  // Only the payee can say that the money has arrived, so the author's party is `to`.
   const std::string author_party(tx.facts().author.party);
   TALLYMESH_TRY(const auto row,
                 required(tx, "settlement.payments",
@@ -342,6 +347,8 @@ static result<void, refusal> check_settled(transaction& tx, const std::string& p
                   tx.get("settlement.positions", {period, currency, party}));
     if (position && units_in(*position, "net") != -units_in(*position, "paid"))
       return unsettled();
+    // A party without a position in a closed period has no statement in it. Any statement of an
+    // open period is unsettled, and so is one with a disputed entry.
     if (!position && !is_open) continue;
     for (const auto& other : tx.rules().mesh().parties) {
       TALLYMESH_TRY(const auto statement, tx.get("settlement.statements",
@@ -356,6 +363,7 @@ static result<void, refusal> check_settled(transaction& tx, const std::string& p
 /// Whether a party that stays in `mesh` has an account that may change settlement.rules.
 static result<bool, refusal> can_set_rules(transaction& tx, const mesh_facts& mesh) {
   TALLYMESH_TRY(const auto rule, tx.get("settlement.rules", {"rules"}));
+  // Without a rule, level 1 may set the rules, or everybody if that tier is empty.
   if (!rule) return true;
   return have_accounts(tx, mesh, text_in(*rule, "may"), &mesh_facts::party::stays_member);
 }
