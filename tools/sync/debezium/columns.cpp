@@ -47,6 +47,8 @@ public:
       refuse(advice::unshareable_column, "has the type "
                                              + (semantic_type_.empty() ? type_ : semantic_type_)
                                              + ", which cannot be shared exactly");
+    // A column has only one `inexactness`, so of the following cases the last that applies is
+    // shown.
     const bool has_date = described.kind == column_kind::date
                           || described.kind == column_kind::local_datetime
                           || described.kind == column_kind::datetime;
@@ -133,6 +135,7 @@ private:
       return take(encoding::text, column_kind::number,
                   fmt::format("numeric({},{})", length_,
                               number_in(parameter("__debezium.source.column.scale"))));
+    // PostgreSQL's driver reports INT32_MAX as the length of a column without a limit.
     const bool has_length = source_is({"char"}) && length_ > 0 && length_ < INT32_MAX;
     take(source_type_ == "bpchar" || source_type_ == "char" ? encoding::padded_text
                                                             : encoding::text,
@@ -173,6 +176,8 @@ private:
     if (name.starts_with("Micro")) digits = 6;
     if (name.starts_with("Nano")) digits = 9;
     const bool is_mysql = family_ == database_family::mysql;
+    // The digits of a second that the database keeps. They are the length of the column in
+    // MySQL, and its scale in PostgreSQL.
     const auto source_digits =
         is_mysql ? length_ : number_in(parameter("__debezium.source.column.scale"));
     if (name == "Decimal") return read_decimal();
@@ -203,6 +208,7 @@ private:
   void read_decimal() {
     const auto* parameters = member(field_, "parameters");
     const auto scale = parameters ? number_at(*parameters, "scale", INT64_MAX) : INT64_MAX;
+    // With such a scale, or without any, the column stays unsupported.
     if (scale < -max_numeric_digits || scale > max_numeric_digits) return;
     take(encoding::decimal, column_kind::number,
          fmt::format(
@@ -251,6 +257,7 @@ cell decimal_in(bytes raw, std::int64_t scale) {
     text += static_cast<char>('0' + rest);
   }
   if (scale > 0) text.insert(static_cast<std::size_t>(scale), ".");
+  // A negative scale stands for zeros after the digits. The number 0 has no digit so far.
   if (scale < 0) text.insert(0, text.empty() ? 1 : static_cast<std::size_t>(-scale), '0');
   if (is_negative) text += '-';
   return {cell_type::number, {text.rbegin(), text.rend()}};
@@ -307,6 +314,7 @@ std::optional<cell> integer_in(const event_column& column, std::int64_t number) 
                                                   column.digits, column.min_shown_digits)};
   case encoding::timestamp: {
     const auto per_day = 86'400 * per_second(column.digits), rest = number % per_day;
+    // Division rounds towards zero, but a time before 1970 belongs to the day before.
     return time_in(number / per_day - (rest < 0 ? 1 : 0),
                    clock_text(rest < 0 ? rest + per_day : rest, column.digits, 0));
   }
@@ -439,6 +447,8 @@ void placeholders::add(const bytes& raw) {
   forms_.emplace_back(to_hex(raw));
   forms_.push_back(json::object{{word, word}}); // an hstore
   forms_.push_back(std::move(numbers));
+  // As JSON, the placeholder of an hstore has the word twice. The rest is room for escapes,
+  // punctuation and spaces.
   max_json_bytes_ = std::max(max_json_bytes_, 4 * raw.size() + 16);
 }
 
@@ -506,6 +516,7 @@ std::string interval_text(std::string_view iso) {
                     + (amount == "1" ? "" : "s"));
     follows_negative = is_negative;
   }
+  // The amount without its sign, and with at least two digits before the point.
   const auto digits = [&](const char* unit) {
     auto amount = amounts[unit].substr(amounts[unit].starts_with('-') ? 1 : 0);
     return amount.insert(0, 2 - std::min({amount.find('.'), amount.size(), std::size_t(2)}),

@@ -50,7 +50,8 @@ public:
   placeholders() : placeholders("") {}
   /// `configured`: its unavailable.value.placeholder. The default counts in any case.
   explicit placeholders(std::string_view configured);
-  /// Whatever the type of the column, because a setting can change its encoding.
+  /// Whether the value is a placeholder. All forms count whatever the type of the column,
+  /// because a setting of the connector can change its encoding.
   bool contains(const json::value& content) const;
 
 private:
@@ -63,8 +64,9 @@ private:
 /// `field`: an element of `fields` in the schema of a row or a key.
 event_column column_of(const json::value& field, database_family family);
 
-/// Unreadable, with the reason, if it is no value of the column. `digits`: of a number that is
-/// no integer of 64 bits.
+/// Converts a value of an event. If it is no value of the column, the cell is unreadable and
+/// has the reason. `digits` is the exact text of a number that is no integer of 64 bits,
+/// because the parser has rounded `content`.
 database::cell cell_of(const event_column& column, const json::value& content,
                        std::string_view digits);
 

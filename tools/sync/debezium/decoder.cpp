@@ -15,6 +15,7 @@ error other_encoding(const std::string& name) {
 }
 
 error not_json(std::string_view text) {
+  // Each of these formats begins with magic bytes.
   if (text.starts_with('\0'))
     return other_encoding("in the format of a schema registry, such as Avro or Protobuf");
   if (text.starts_with("Obj\1") || text.starts_with("\xC3\x01")) return other_encoding("Avro");
@@ -37,7 +38,9 @@ std::uint64_t count_at(const json::value& object, std::string_view key) {
   return static_cast<std::uint64_t>(std::max<std::int64_t>(number_at(object, key), 0));
 }
 
-/// K11. Other products use the names of Debezium's connectors too, with versions of their own.
+/// K11. Other products use the names of Debezium's connectors too. We tell them apart by the
+/// version: Debezium's releases are named like "3.0.0.Final". An event without a version counts
+/// as Debezium's.
 database_family family_of(const json::value& source) {
   const auto connector = text_at(source, "connector");
   if (text_at(source, "version", ".Final").find(".Final") == std::string::npos)
@@ -77,7 +80,8 @@ result<void> read_position(const json::value& source, event& out) {
   // A changed key comes as a delete and a create at one position, and the create is the later.
   position.row = out.type == event_kind::create ? 1 : 0;
   if (out.table->family == database_family::postgresql && sequence.starts_with('[')) {
-    // ["the last commit before it", "its LSN"]. The rows of a COPY share both.
+    // ["the last commit before it", "its LSN"]. The rows of a COPY share both. We skip the
+    // bracket and the quote. If the first is null, the number is 0.
     position.major =
         number_in(std::string_view(sequence).substr(std::min(sequence.size(), 2ul)));
     position.minor = count_at(source, "lsn");
@@ -87,6 +91,7 @@ result<void> read_position(const json::value& source, event& out) {
     // The statements of a compressed transaction share all three, and no event shows that.
     position.major = number_in(file.substr(file.rfind('.') + 1));
     position.minor = count_at(source, "pos");
+    // Doubled, because the lowest bit tells a create from the delete of the same row.
     position.row += 2 * count_at(source, "row");
     out.can_share_position = true;
     if (const auto gtid = text_at(source, "gtid"); !gtid.empty())
@@ -115,6 +120,7 @@ table_description table_in(const json::value& schema, const json::value& source)
   table_description table{family_of(source), text_at(source, "name"), parent + "." + name, {}};
   table.name = name;
   table.producer = producer_in(source);
+  // MySQL has no schemas within a database, and quotes names with backticks.
   const char quote = text_at(source, "schema").empty() ? '`' : '"';
   table.sql_name = quoted_name(parent, quote) + "." + quoted_name(name, quote);
   for (const auto& part : list_at(schema, "fields"))
@@ -182,6 +188,8 @@ result<void> decoder::envelope::parse(std::string_view text) {
   payload = std::move(whole->at("payload"));
   has_whole_text_ = true;
   payload_text_ = text;
+  // The separator can also occur within the schema. The text before it is the whole schema only
+  // if it is valid JSON.
   const auto end = text.find(separator);
   const bool begins_with_schema = text.starts_with(start) && end != text.npos
                                   && parse_json(text.substr(start.size(), end - start.size()));
@@ -325,6 +333,7 @@ void decoder::read_old_row(event& out) const {
 event decoder::decode(const record& received) {
   event out{event_kind::tombstone, received.offset};
   out.changes_key = received.other_key.has_value();
+  // K9: the record has come from a chain. The event gets the type `ignored`.
   if (!received.owner.empty()) return {.is_ours = true};
   auto done = received.value ? read_value(*received.value, out) : result<void>();
   if (out.is_marker_or_ignored()) return out;

@@ -34,6 +34,8 @@ struct global_id {
 
 /// Where a change is in the log of its database.
 struct source_position {
+  /// In PostgreSQL, the LSN of the last commit before the change, and that of the change. In
+  /// MySQL, the number of the binary log's file, and the position in it.
   std::uint64_t major = 0, minor = 0; ///< together they never decrease
   /// Of changes that share these, later ones have a higher row, or a higher order.
   std::uint64_t row = 0, order = 0;
@@ -70,7 +72,8 @@ struct event {
   bool is_before_whole = false; ///< else the producer may have made up all but its key
   std::vector<std::string> key_order{};
   bool changes_key = false; ///< the delete of the old key, or the create of the new one
-  /// Then: the payload of its key, and that of the other half if its header can be read.
+  /// Only if `changes_key`: the payload of its key, and that of the other half if its header
+  /// can be read.
   json::value own_key{}, other_key{};
   std::string origin{}; ///< the table of the database. A router can mix several in one topic
   source_position position{};
@@ -100,9 +103,10 @@ struct event {
   bool is_untested() const { return table && table->is_untested(); }
 };
 
-/// The same in each build, so the chain can keep it. Never 0.
+/// A digest of 64 bits, which is not cryptographic. It is the same in each build, so the chain
+/// can keep it. It is never 0, which stands for "none".
 std::uint64_t short_digest(std::string_view text);
-/// Of names and values. The same in each build.
+/// The same, for the names and values of these columns.
 std::uint64_t short_digest(const value_map& columns);
 
 class decoder {

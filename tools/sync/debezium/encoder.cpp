@@ -91,7 +91,7 @@ bytes units_bytes(contracts::int128 units) {
   return raw;
 }
 
-/// In JSON. Empty if it is no value of the field.
+/// The value as JSON, in the encoding of `types_of`. Empty if it is no value of the field.
 std::string literal_of(const contracts::field& field, const value& content) {
   const auto text = content.to_text();
   if (!unreadable_cause(content).empty()) return {};

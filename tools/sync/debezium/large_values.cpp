@@ -11,7 +11,8 @@ using encoding = event_column::encoding;
 constexpr std::size_t large_row_bytes = 1800, large_value_bytes = 256, pointer_bytes = 18;
 
 /// About how many bytes the column's value takes in the database. An element of an array can
-/// take 8 bytes for one digit.
+/// take 8 bytes for the two characters "1,", so its text counts four times. A placeholder
+/// stands for a value that is large enough by itself.
 std::size_t stored_bytes(const event_column& column, const value_map& row) {
   const auto* content = find(row, column.described.name);
   if (content == nullptr || *content == packed({})) return 0;
@@ -62,9 +63,13 @@ void note_large_columns(const event& change, std::set<std::string>& large_column
     row_bytes += size;
     bytes_without_large_values += size < large_value_bytes ? size : pointer_bytes;
   }
+  // A *wide* row is still too large without its large values, so PostgreSQL also moves short
+  // ones out of it.
   const bool is_wide = bytes_without_large_values >= large_row_bytes;
   for (const auto& column : change.table->columns) {
     const auto* content = find(change.after, column.described.name);
+    // A number with too many digits is unreadable. Its cell has the reason instead of the
+    // digits, so its size says nothing.
     const auto cell = content && column.is_long_number ? unpacked(*content) : std::nullopt;
     const bool is_too_long = cell && cell->type == database::cell_type::unreadable;
     const auto size = stored_bytes(column, change.after);

@@ -40,6 +40,9 @@ bool are_halves(const event& removal, const event& creation) {
       || !removal.changes_key || !creation.changes_key
       || compare_places(old_side, new_side) != 0 || old_side.row / 2 != new_side.row / 2)
     return false;
+  // Where several changes can share a position, the halves of different rows look alike. Their
+  // numbers in the transaction, or else their headers, must then show that they belong
+  // together.
   return !removal.can_share_position
          || (old_side.order > 0 && old_side.order + 1 == new_side.order)
          || (names_key_of(removal, creation) && names_key_of(creation, removal));
@@ -64,6 +67,8 @@ merger::merger(std::vector<std::string> collections,
                         progress,
                         progress,
                         {max_remembered_records / partitions.size(), progress}});
+    // K3: if the chain has only a part of some transaction, reading begins at the first record
+    // of that part. `add` then only counts the records up to `next_offset`.
     partition.read.open_offsets = 0;
     partition.is_recounting = progress.open_offsets > 0;
     if (partition.is_recounting) partition.first_open_offset = progress.start_offset();
@@ -135,6 +140,8 @@ void merger::reach_end(std::size_t partition, std::int64_t offset) {
   partitions_[partition].read.next_offset = offset;
 }
 
+/// The reader needs some time to reach new ends. So we also keep the last ones that it has
+/// reached, and the time that these have settled stays settled meanwhile.
 void merger::note_ends(std::vector<std::int64_t> offsets, std::uint64_t now_ms) {
   if (has_read(known_ends_[1])) known_ends_[0] = std::move(known_ends_[1]);
   known_ends_[1] = {std::move(offsets), now_ms};
@@ -163,7 +170,8 @@ void merger::add_marker(partition_state& partition, const record& received,
   } else {
     transaction.begins.insert(received.written_ms);
   }
-  // The repeats after a crash must not fill the queue.
+  // After a crash, the producer writes the markers of old transactions again. They are counted
+  // above, but are not queued, because they could fill the queue.
   if (marker.position.time_ms + window_ms < partition.commit_ms) return;
   partition.commit_ms = std::max(partition.commit_ms, marker.position.time_ms);
   partition.marker_queue.push_back({marker.transaction, is_end, received.offset,
@@ -222,6 +230,9 @@ void merger::recount(partition_state& partition, const record& received, const e
   partition.repeats.recall(partition.read, received, change);
   if (change.type == event_kind::tombstone) return;
   queued_event taken{change, received.written_ms, partition.read};
+  // The first reader did not count repeats as merged, so we must not either. A repeated change
+  // does not come after the last one that we have counted. A repeated TRUNCATE loses its
+  // transaction, as in `merge_truncate`.
   if (change.type == event_kind::truncate) { // its repeat can be in another partition
     auto& table = tables_[partition.table];
     if (is_recent_truncate(table, change.position))
@@ -251,7 +262,8 @@ bool merger::has_read(const known_ends& ends) const {
   return true;
 }
 
-/// Whether it knows of each record that was written up to then, and is next in its partition.
+/// Whether all records that were written up to `written_ms` must have reached their brokers,
+/// and each partition has given us these, or has an event waiting.
 bool merger::is_settled_after(std::uint64_t written_ms) const {
   return std::ranges::any_of(known_ends_, [&](const known_ends& ends) {
     return ends.time_ms > written_ms + transit_ms && has_read(ends);
@@ -284,6 +296,8 @@ bool merger::has_producer_passed(const transaction_state& transaction) const {
 /// transaction, and we compare with the events that are merged.
 bool merger::has_whole_attempt(const transaction_state& transaction) {
   const auto& events = transaction.events;
+  // The times in `events` are rounded down to steps of `restart_ms`, so the first events of an
+  // attempt can seem to precede its begin marker.
   const auto first_event_after = [&](std::uint64_t begin_ms) {
     return events.lower_bound(begin_ms - std::min(begin_ms, 2 * restart_ms));
   };
@@ -334,6 +348,8 @@ bool merger::is_complete(const transaction_state& transaction) const {
 bool merger::close_transactions(bool has_earlier_event) {
   const auto can_close = [&](const std::string& id) {
     const auto& transaction = transactions_.at(id);
+    // If the producer has begun the transaction several times, `is_complete` relies on a
+    // settled time. That says nothing about the records behind a waiting event.
     if (has_earlier_event && transaction.begins.size() > 1) return false;
     return is_complete(transaction) || (!has_earlier_event && has_producer_passed(transaction));
   };
@@ -348,8 +364,9 @@ bool merger::close_transactions(bool has_earlier_event) {
   return true;
 }
 
-/// After a crash, some partitions go on with records that were written much later than those
-/// of the others. So the time of writing alone does not show that the stream is past a marker.
+/// Whether the merged events are more than `window_ms` past a marker or transaction with these
+/// times. The time of writing alone does not show that: after a crash, some partitions go on
+/// with records that were written much later than those of the others.
 bool merger::has_stream_passed(std::uint64_t written_ms, std::uint64_t commit_ms) const {
   return written_ms + window_ms < stream_ms_ && commit_ms + window_ms < stream_commit_ms_;
 }
@@ -366,7 +383,8 @@ void merger::pass_markers(partition_state& partition) {
     const bool is_needed = found != transactions_.end() && !found->second.is_finished
                            && (found->second.merged < found->second.expected.value_or(1)
                                || found->second.begins.size() > 1);
-    // A full queue makes room, because not each producer gives its markers the time of commit.
+    // Some producers do not give their markers the time of the commit, so the stream may never
+    // seem to pass them. When the queue is full, only the time of writing counts.
     const auto commit_ms = queue.size() < max_queued_markers ? marker.commit_ms : 0;
     if (is_needed && !has_stream_passed(marker.written_ms, commit_ms)) return;
     partition.last_passed = marker;
@@ -396,6 +414,7 @@ std::optional<merged_event> merger::commit() {
     auto& partition = partitions_[i];
     pass_markers(partition);
     partition.first_open_offset.reset();
+    // `read` is past the queued events, so it can be stored only if there are none.
     auto progress = partition.events.empty() ? partition.read : partition.merged;
     progress.open_offsets = 0;
     if (!partition.marker_queue.empty()) {
@@ -438,6 +457,7 @@ merger::partition_state* merger::first_in_order() {
     const bool is_earlier = content.is_in_log()
                                 ? compare_places(content.position, open_position_) < 0
                                 : written_ms <= stream_ms_;
+    // An unreadable record may belong to the open transaction, so it does not wait for its end.
     if (!open_.empty() && !open_.contains(content.transaction) && !is_earlier
         && content.type != event_kind::unreadable)
       continue;
@@ -541,6 +561,7 @@ std::optional<merged_event> merger::merge_truncate(partition_state& partition) {
   if (!partition.events.front().may_be_repeat
       && (is_same_truncate(position, table.last_truncate)
           || is_recent_truncate(table, position))) {
+    // Without the name of its transaction, `take` does not count the repeat as merged.
     partition.events.front().content.transaction.clear();
     ++partition.read.skipped;
     take(partition, out);
@@ -550,6 +571,8 @@ std::optional<merged_event> merger::merge_truncate(partition_state& partition) {
   const auto precedes_it = [&](const source_position& last) {
     return !is_after(position, last) && compare_places(position, last) != 0;
   };
+  // It is *overtaken* if a later TRUNCATE has been merged, and *late* if that or any later
+  // change of the table has.
   const bool is_overtaken =
       position.log == table.last_truncate.log && precedes_it(table.last_truncate);
   const bool is_late =
@@ -560,6 +583,7 @@ std::optional<merged_event> merger::merge_truncate(partition_state& partition) {
   if (!is_overtaken) partition.read.last_truncate = table.last_truncate = position;
   take(partition, out);
   out.type = is_late ? merged_event::kind::doubt : merged_event::kind::truncate;
+  // The text is used only for a `doubt`.
   out.content.problem = "a TRUNCATE has arrived after later changes, and is left out";
   if (out.is_of_shard) out.type = merged_event::kind::nothing; // the others keep their rows
   return out;
@@ -596,7 +620,8 @@ std::optional<merged_event> merger::join_halves(const partition_state& partition
 /// K5. If the other half does not come in time, this one goes alone, as a delete or an insert.
 std::optional<merged_event> merger::merge_key_change(partition_state& partition) {
   if (auto joined = join_halves(partition)) return joined;
-  // Where nothing orders the events of one place, the other half can be behind one of them.
+  // The other half can be behind another event with the same place. If the events have no
+  // numbers, nothing orders them, so we merge that event first.
   const auto& first = partition.events.front();
   for (auto& other : partitions_) {
     if (other.table != partition.table || other.events.empty()) continue;
@@ -643,6 +668,8 @@ merged_event merger::merge_row(partition_state& partition) {
       if (table.is_in_later_snapshot)
         return {merged_event::kind::snapshot_began, partition.table};
     }
+    // A row with another place than the present snapshot can be left over from an earlier one.
+    // A table without a key is read by one thread, so there another time shows the same.
     out.may_be_repeat = position.minor != snapshot.place
                         || (first.content.key.empty() && position.time_ms != snapshot.time_ms);
     snapshot.time_ms = std::max(snapshot.time_ms, position.time_ms);
@@ -653,6 +680,8 @@ merged_event merger::merge_row(partition_state& partition) {
     out.is_in_later_snapshot = snapshot.is_later;
     partition.read.snapshot = snapshot;
   }
+  // K2: if the change precedes a TRUNCATE that has been merged, the database no longer has its
+  // row. To apply it now would bring the row back.
   const auto& truncate = table.last_truncate;
   if (first.content.is_in_log() && !table.has_shards && position.log == truncate.log
       && !is_after(position, truncate) && compare_places(position, truncate) < 0)
@@ -688,6 +717,8 @@ std::optional<merged_event> merger::next() {
   for (std::size_t i = 0; i < partitions_.size(); ++i)
     has_all_partitions = has_all_partitions && knows_next(i);
   auto* first = has_all_partitions ? first_in_order() : nullptr;
+  // The open transactions cannot end while a partition has one of their events waiting, or
+  // while we do not know its next event.
   const bool may_have_more =
       !has_all_partitions
       || std::ranges::any_of(partitions_, [&](const partition_state& partition) {
@@ -696,6 +727,8 @@ std::optional<merged_event> merger::next() {
          });
   const bool is_between_transactions =
       open_.empty() || (!may_have_more && close_transactions(first != nullptr));
+  // Doubts go before the commit. That moves the progress past their cause, so a new merger
+  // would not find them again.
   if (!doubts_.empty()) {
     auto doubt = std::move(doubts_.front());
     doubts_.pop_front();

@@ -43,7 +43,8 @@ struct merged_event {
   event content{};
   bool may_be_repeat = false, is_in_later_snapshot = false;
   bool is_of_shard = false; ///< K11: its topic has had events of several tables
-  /// By partition; it holds once this has been carried out.
+  /// The partitions that have moved, by index, with their new progress. The owner may store it
+  /// only together with the effect of this event.
   std::vector<std::pair<std::size_t, partition_progress>> progress{};
 };
 
@@ -55,7 +56,8 @@ public:
     std::size_t table = 0;
     partition_progress progress{};
   };
-  /// `collections`: by table.
+  /// `collections` has the name of each table as the markers write it, such as "public.orders".
+  /// Its indexes are the numbers of the tables.
   merger(std::vector<std::string> collections, std::span<const partition_start> partitions);
 
   /// Whether it takes the next record of the partition.

@@ -6,6 +6,7 @@ namespace tallymesh::tally::sync::debezium {
 
 namespace {
 
+/// Visits the members in the order in which their text is stored on the chain.
 template <class Progress>
 void each_number(Progress& progress, const auto& visit) {
   visit(progress.next_offset);
@@ -75,6 +76,7 @@ std::optional<partition_progress> partition_progress::from_text(const std::strin
   std::istringstream numbers(text);
   each_number(found, [&](auto& number) { numbers >> number; });
   const bool is_valid = found.open_offsets >= 0 && found.open_offsets <= found.next_offset;
+  // Writing the text again reveals missing, surplus and malformed numbers.
   return is_valid && found.to_text() == text ? std::optional(found) : std::nullopt;
 }
 

@@ -6,15 +6,18 @@
 
 namespace tallymesh::tally::sync::debezium {
 
-/// Markers are kept, and read ahead, for so long around the events.
+/// The merger reads transaction markers up to so far ahead of the events that it has merged,
+/// and keeps them until the events are so far past them.
 inline constexpr std::uint64_t window_ms = 5'000;
 
 /// Compares the *places* of two changes: their positions without `row` and `order`. Only
 /// meaningful within one log.
 std::strong_ordering compare_places(const source_position& left, const source_position& right);
-/// After a fail-over, the log can begin again; then only the time shows it.
+/// Whether a change comes after `last`. A later commit is enough whatever its place, because
+/// the log can begin again after a fail-over.
 bool is_after(const source_position& position, const source_position& last);
-/// Keeps the highest time and GTID, and within one place the highest row and order.
+/// Moves `last` to a new change. It keeps the highest time and GTID of the two, and within one
+/// place the highest row and order.
 void advance(source_position& last, source_position position);
 
 /// K6: the last snapshot of a table.

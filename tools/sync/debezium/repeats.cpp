@@ -15,7 +15,9 @@ bool is_of_mysql(const event& content) {
   return content.table && content.table->family == database_family::mysql;
 }
 
-/// Whether positions can tell if it comes after the last change.
+/// Whether the position is in the log of the partition's last change, so that the two can be
+/// compared. A restored database keeps the name of its log. So the commit must also not be
+/// older than `log_since_ms`.
 bool is_in_last_log(const partition_progress& read, const source_position& position) {
   return (position.log == read.last_change.log || read.last_change == source_position())
          && (position.time_ms > read.last_change.time_ms
@@ -43,11 +45,13 @@ bool is_passed(const partition_progress& read, const event& change) {
 
 repeat_filter::digests repeat_filter::digests_of(const record& received, const event& content) {
   const auto& position = content.position;
-  // PostgreSQL's connector can name another last commit when it repeats a change.
+  // `major` counts only in MySQL, where it is the file. In PostgreSQL it is the last commit,
+  // and the connector can name another one when it repeats a change.
   const bool has_file = is_of_mysql(content);
   digests hashes{short_digest(content.key)};
   const auto effect = combined(
       {static_cast<std::uint64_t>(content.type), hashes.key, short_digest(content.after)});
+  // Only the second of a commit counts, because a repeat from MySQL can lack the milliseconds.
   const auto time = content.is_in_log() ? position.second() : position.time_ms;
   hashes.change = combined({position.log, has_file ? position.major : 0, position.minor,
                             position.row, time, effect});
@@ -83,6 +87,7 @@ void repeat_filter::forget_if_full(const partition_progress& read, const record&
   else
     begins_place = received.written_ms > read.written_ms
                    && (content.made_ns == 0 || content.made_ns > last_made_ns_);
+  // A record has about two digests in `seen_`: its change and its instance.
   if (seen_.size() < (begins_place ? 2 : 8) * capacity_) return;
   seen_.clear();
   latest_.clear();
@@ -91,11 +96,14 @@ void repeat_filter::forget_if_full(const partition_progress& read, const record&
   first_whole_ns_ = last_made_ns_ + 1;
 }
 
+/// Remembers a record that an earlier reader has judged, and extends backwards what the digests
+/// are known to cover. If the record has the offset 0, nothing precedes it, so they cover all.
 void repeat_filter::recall(const partition_progress& read, const record& received,
                            const event& content) {
   if (content.is_marker_or_ignored() || content.type == event_kind::unreadable
       || content.is_untested())
     return;
+  // At the limit of `forget_if_full`, we start over with this record.
   if (seen_.size() >= 8 * capacity_) *this = {capacity_, read};
   first_whole_ms_ =
       received.offset == 0 ? 0 : std::min(first_whole_ms_, received.written_ms + 1);
@@ -111,7 +119,8 @@ void repeat_filter::recall(const partition_progress& read, const record& receive
   new_transaction_ = read.is_rewound ? "" : content.transaction;
   if (!is_in_last_log(read, position)) return recalled_from_.reset();
   if (!recalled_from_) recalled_from_ = position;
-  // The records can end with repeats that stop short of the last change.
+  // The recalled records can end with repeats that stop short of the last change. The digests
+  // would then lack the changes in between, so the floor is lowered only when they reach it.
   if (compare_places(position, read.last_change) == 0) floor_ = *recalled_from_;
 }
 
@@ -194,6 +203,8 @@ novelty repeat_filter::judge(partition_progress& read, const record& received,
       if (must_be_applied(judged)) read.is_rewound = judged == novelty::doubtful;
       if (is_fresh(judged) && !looked_up_.empty()) looked_up_ = decltype(looked_up_)();
     }
+    // A tombstone that follows its delete is not applied. We remember it all the same, because
+    // a repeat of it that comes alone would look like a new delete.
     if (judged == novelty::no_change) seen_.insert(hashes.instance);
     if (must_be_applied(judged)) {
       remember(read, received, hashes);
@@ -313,9 +324,14 @@ novelty repeat_filter::judge_row(const partition_progress& read, const record& r
   // Without a key, equal rows can follow each other within one tick of the connector's clock.
   if (seen_.contains(hashes.instance))
     return is_written_earlier || !row.key.empty() ? novelty::repeat : novelty::doubtful;
+  // The row belongs to a snapshot that we know, but a change of the log has come since. If we
+  // applied it now, it could set that change back.
   const bool is_overtaken = row.is_of_full_snapshot() && !read.follows_snapshot
                             && row.position.time_ms <= read.snapshot.time_ms;
   if (is_overtaken && seen_.contains(hashes.change)) return novelty::repeat;
+  // Without a key, a second copy would double the row. That the digests lack it proves nothing
+  // if they do not reach back to its time. Without `made_ns`, a copy can also have a new time
+  // of writing, so any equal row can be its original.
   const bool may_be_copy =
       row.key.empty()
       && (received.written_ms < first_whole_ms_ || row.made_ns < first_whole_ns_
@@ -327,6 +343,7 @@ novelty repeat_filter::judge_row(const partition_progress& read, const record& r
 /// comes alone stands for a delete that compaction has removed, or that was never written.
 novelty repeat_filter::judge_tombstone(const partition_progress& read, const record& received,
                                        const digests& hashes) const {
+  // It follows a delete that we could not recall, so we cannot compare their keys.
   if (read.follows_delete && !deleted_key_) return novelty::doubtful;
   if (read.follows_delete && deleted_key_ == hashes.key) return novelty::no_change;
   if (seen_.contains(hashes.instance)) return novelty::repeat;

@@ -9,6 +9,8 @@ namespace {
 constexpr std::size_t max_depth = 15;  // of InnoDB
 constexpr std::size_t max_joins = 300; // each statement on the root opens them all
 
+/// A way, with the parts from which its SELECT is built. `updated` has the tables that it
+/// updates.
 struct route {
   cascade_path path;
   std::vector<sql_fragment> tables{}, indexed_tables{}, conditions{};
@@ -59,6 +61,8 @@ std::optional<route> follow_foreign_key(const route& from, const foreign_key& ke
   };
   path.source = source(next.tables);
   path.indexed_source = source(next.indexed_tables);
+  // We cannot tell what SET DEFAULT or an unknown rule does, and an entry cannot name a row
+  // without a key.
   path.is_incomplete =
       action == other || std::ranges::none_of(child.columns, &local_column::is_key);
   return next;
@@ -67,7 +71,8 @@ std::optional<route> follow_foreign_key(const route& from, const foreign_key& ke
 } // namespace
 
 sql_fragment index_hint(const local_table& table, const std::vector<std::string>& columns) {
-  // Whether it finds one row, and how many of the columns it can use.
+  // The best index is one that finds a single row, and otherwise the one that can use most of
+  // the columns. An index can use only its leading ones.
   const auto rank = [&](const local_index& index) {
     const auto rest = std::ranges::find_if(index.columns, [&](const auto& name) {
       return std::ranges::count(columns, name) == 0;
@@ -105,6 +110,7 @@ std::vector<cascade_path> cascade_paths(const capture& root, bool is_delete) {
       routes.push_back(std::move(*next));
     }
   std::vector<cascade_path> paths;
+  // The first route is the root itself.
   for (auto& found : std::span(routes).subspan(1))
     paths.push_back(std::move(found.path));
   return paths;

@@ -64,6 +64,8 @@ struct local_column {
   std::string
       inexactness{}; ///< why the events of its producer may have other values than the table
 
+  /// R7.8: whether the triggers should look for long values in it. In SQLite, that is each
+  /// column that is not declared as an integer.
   bool can_be_long() const {
     if (kind == column_kind::dynamic) return type.text().find("int") == std::string::npos;
     return kind == column_kind::other || kind == column_kind::text

@@ -98,6 +98,7 @@ std::string dialect::portable(std::string_view content) const {
     if (byte < 0x80) {
       ascii += static_cast<char>(byte);
     } else if (missing_bytes == 0) {
+      // In UTF-8, the first byte has one leading 1 for each byte of the character.
       missing_bytes = std::countl_one(byte) - 1;
       code = byte & (0x3fu >> missing_bytes);
     } else {

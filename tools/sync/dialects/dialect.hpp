@@ -146,7 +146,7 @@ public:
                       std::span<const cell_row> rows, const sql_fragment& ending = {}) const;
   /// A condition: the column has one of these integers or texts. There is at least one.
   virtual sql_fragment is_any_of(const local_column& column, const cell_row& values) const;
-  /// Whether `rows_as_table` can have it.
+  /// Whether `rows_as_table` can pass the values of this column.
   virtual bool fits_in_array(const local_column&) const { return false; }
   /// For FROM: a table `tally_new` with these rows, and with the names and types that these
   /// columns have in `of_table`. Each column is one parameter.
@@ -179,7 +179,7 @@ public:
   /// Of a serial column.
   virtual result<key_generator> generator_of(database::session& session,
                                              const local_column& column) const = 0;
-  /// All that the session can see.
+  /// All foreign keys that the session can see, also those of tables that are not shared.
   virtual result<std::vector<foreign_key>> foreign_keys(database::session& session) const = 0;
   virtual result<session_rights> rights(database::session& session) const = 0;
   virtual result<database_identity> identity(database::session& session) const = 0;
@@ -205,7 +205,8 @@ public:
   virtual statements after_service_tables() const { return {}; }
   /// At each start. Afterwards, new entries have higher numbers than all in the outbox.
   virtual statements record_numbering() const { return {}; }
-  /// Whoever may no longer read all shared tables loses the right that we gave it to ours.
+  /// R8.4: revokes our grant on our own tables from each role that may no longer read all
+  /// shared tables.
   virtual statements limit_readers() const { return {}; }
 
   // --- Serial keys

@@ -1,4 +1,5 @@
-// The types of fields for the types of columns.
+// Chooses the type of a field for the type of a column, and reads constants out of the
+// catalog's SQL. dialect.hpp declares these functions. Pure; any thread.
 #include "messages/base/ascii.hpp"
 #include "tools/sync/dialects/dialect.hpp"
 
@@ -43,12 +44,14 @@ field sized(field_kind kind, std::int64_t max = max_length) {
 }
 
 field integer_field(int bits, bool is_unsigned) {
+  // An int64 cannot hold the upper half of such a column, whose values have up to 20 digits.
   if (bits == 64 && is_unsigned) return contracts::decimal_field(20, 0);
   const auto max = static_cast<std::int64_t>(UINT64_MAX >> (64 - bits + (is_unsigned ? 0 : 1)));
   return {.kind = field_kind::int64, .min = is_unsigned ? 0 : -max - 1, .max = max};
 }
 
-/// Without a scale, 1.5 and 1.50 are written differently, which only a text keeps.
+/// A column without a fixed scale keeps 1.5 and 1.50 apart, which only a text can. A column
+/// with too many digits gets a text too.
 field decimal_field(const sql_type& type) {
   const auto precision = type.length.value_or(0), scale = type.scale.value_or(0);
   const bool fits = precision > 0 && precision <= contracts::max_long_digits && scale >= 0
@@ -60,6 +63,7 @@ field number_field(const sql_type& type, bool is_link) {
   if (type.name == "bit")
     return integer_field(std::clamp(type.length.value_or(1), 1, 64), /*is_unsigned=*/true);
   if (type.name == "year") return {.kind = field_kind::int64, .max = 2155};
+  // Generated keys do not reach the upper half, so they can be an int64 instead of a decimal.
   if (type.name == "bigint" && type.is_unsigned && is_link)
     return integer_field(63, /*is_unsigned=*/true);
   static constexpr std::pair<std::string_view, int> sizes[] = {
@@ -180,6 +184,8 @@ std::optional<std::string> constant_default(const local_column& column) {
   if (sql == "true" || sql == "false"
       || (!sql.empty() && sql.find_first_not_of("-.0123456789") == sql.npos))
     return column.default_sql.text();
+  // Otherwise it must be one text in quotes, with at most a cast of PostgreSQL after it.
+  // `quoted_texts` does not undo escapes with backslashes, so we give up on those.
   const auto texts = quoted_texts(sql);
   if (!sql.starts_with('\'') || texts.size() != 1 || sql.find('\\') != sql.npos)
     return std::nullopt;

@@ -35,17 +35,21 @@ column_kind kind_in_mysql(std::string_view type) {
   return is_text ? text : other;
 }
 
-/// A text that does not depend on the settings of the application's session.
+/// An expression for the value as a text that loses nothing, and does not depend on the
+/// settings of the application's session.
 sql_fragment exact_text(const local_column& column, const sql_fragment& value) {
   const auto as_text = [](const sql_fragment& expression) {
     return "convert(" + expression + " using utf8mb4)";
   };
   if (column.type.text().starts_with("bit")) return as_text(value + " + 0");
   if (column.kind == column_kind::bytes) return as_text("hex(" + value + ")");
+  // The text of a FLOAT is rounded to six digits. As a double, it keeps its exact value.
   if (column.kind == column_kind::float4) return as_text(value + " + 0e0");
   if (column.kind == column_kind::text) // json_object would take a JSON column as an object
     return "concat(" + as_text(value) + ", '')";
   if (column.kind != column_kind::datetime) return as_text(value);
+  // The text of a TIMESTAMP is in the zone of the session. We compute it in UTC from its
+  // seconds.
   const auto seconds = "unix_timestamp(" + value + ")"; // 0 for 0000-00-00
   return "if(" + seconds + " > 0, "
          + as_text("timestamp '1970-01-01 00:00:00.000000' + interval " + seconds
@@ -68,6 +72,7 @@ bool has_word(std::string_view text, std::string_view word) {
     return at < text.size()
            && (std::isalnum(static_cast<unsigned char>(text[at])) != 0 || text[at] == '_');
   };
+  // At the start of the text, `at - 1` wraps round, and so is no letter.
   for (auto at = text.find(word); at != text.npos; at = text.find(word, at + 1))
     if (!is_letter(at - 1) && !is_letter(at + word.size())) return true;
   return false;
@@ -132,6 +137,7 @@ public:
 
   sql_fragment on_duplicate(std::span<const std::string> key,
                             std::span<const std::string> others) const override {
+    // MySQL has no "do nothing", so without other columns the key is assigned to itself.
     return " on duplicate key update "
            + join(others.empty() ? key : others, [](const auto& name) {
                return identifier(name) + " = values(" + identifier(name) + ")";
@@ -162,7 +168,8 @@ public:
       described.failed_precondition =
           advised_text{advice::not_innodb, "it is not an InnoDB table without partitions"};
     if (described.triggers.empty()) return described;
-    // Only some users may see the id.
+    // A TRUNCATE fires no trigger, but gives the table a new id in InnoDB. Only some users may
+    // see that id, so an error is no failure here (R8.3).
     const auto ids = first_column_of(session, fill("innodb_table_id", arguments));
     described.hides_truncate = !ids || ids->empty();
     described.fingerprint += row["created"] + (described.hides_truncate ? "" : ids->front());
@@ -184,6 +191,8 @@ public:
     std::set<sql_fragment> visible_tables;
     for (const auto& row : rows)
       visible_tables.insert(child_in(row));
+    // The catalog hides the keys of tables to which we have no right. InnoDB's own catalog has
+    // them, if we may read it.
     TALLYMESH_TRY(auto other_rows, keys_from_other_databases(session));
     for (auto& row : other_rows)
       if (!visible_tables.contains(child_in(row))) rows.push_back(std::move(row));
@@ -238,12 +247,15 @@ public:
     return database_identity{server["name"], server["lineage"], server["location"]};
   }
 
-  /// An index key can have 3,072 bytes, and a row about 8,000 without its long values.
+  /// An index key can have 3,072 bytes, and a row about 8,000 without its long values. A
+  /// character counts as four bytes. So the texts of a long key become bytes, and a table with
+  /// many fields gets types whose values can be stored outside the row.
   local_column column_for(const contracts::table& declared,
                           const contracts::field& field) const override {
     using enum contracts::field_kind;
     constexpr std::int64_t max_short = 255, max_key_characters = 700, max_scale = 30;
     const auto length = [&](const contracts::field& sized) {
+      // The `max` of these kinds is no length.
       const bool is_word =
           sized.kind == one_of || sized.kind == uuid || sized.kind == long_decimal;
       return is_word ? 64 : std::clamp<std::int64_t>(sized.max, 1, max_short);
@@ -314,6 +326,7 @@ public:
 
   sql_fragment index_part(const local_column& column) const override {
     constexpr int max_part = 64;
+    // A key is limited to 3,072 bytes, so the index has only a prefix of a long column.
     const bool is_long =
         column.type.text().starts_with("medium") || column.type.text().starts_with("long")
         || (column.type.text().starts_with("var")
@@ -355,6 +368,7 @@ public:
       const auto staging =
           action == "insert" ? "" : staging_body(source, action == "delete", arguments);
       if (!staging.empty()) definitions.push_back({"before", action, staging});
+      // An empty argument hides the section of that name.
       if (staging.empty()) arguments.emplace_back("release_staged", "");
       arguments.emplace_back("check_ignored_update",
                              action == "update" ? check_ignored_update(source) : "");
@@ -405,6 +419,8 @@ public:
     const auto drop = [&](const std::string& name) {
       all.push_back(fill("drop_trigger", {{"trigger", identifier(name)}}));
     };
+    // Triggers that are not in `triggers` can be on a renamed table, which the lock below does
+    // not cover. So they are dropped before it.
     for (const auto& name : present.all_triggers)
       if (std::ranges::count(present.triggers, name) == 0) drop(name);
     if (present.columns.empty()) return all;
@@ -470,7 +486,6 @@ private:
             .parent_table = table_in(row, "parent"),
             .child_name = row["child_schema"] == row["own_schema"] ? row["child"] : "",
             .on_delete = action("on_delete"),
-
             .on_update = action("on_update")};
   }
 
@@ -481,6 +496,8 @@ private:
       const auto& type = row["type"];
       const bool has_plain_choices = row["type_name"] == "enum" && type.find('\\') == type.npos;
       table.columns.push_back({.name = row["name"],
+                               // MariaDB adds a display width, which `column_for` does not
+                               // write.
                                .type = type == "bigint(20)" ? "bigint" : trusted_sql(type),
                                .kind = kind_in_mysql(row["type_name"]),
                                .comment = row["comment"],
@@ -565,6 +582,7 @@ private:
             "names " + other
                 + ", whose changes cannot be rolled back; convert that table to InnoDB"};
     for (const auto& column : table.columns)
+      // We assume that a trigger which names @tally_applying leaves the applier's rows alone.
       if (row.is_true("is_before_update") && body.find("@tally_applying") == body.npos
           && assigns(body, column.name))
         trigger.overwritten.push_back(column.name);
@@ -579,6 +597,7 @@ private:
     const auto mark_if = [&](const sql_fragment& condition, const std::string& mark) {
       label = "if(" + condition + ", " + quoted(mark + column.name) + ", " + label + ")";
     };
+    // In UTF-8, and in the server's latin1, each character has a Unicode value.
     if (!column.charset.empty() && !column.charset.text().starts_with("utf8")
         && column.charset != "latin1")
       mark_if(fill("lacks_unicode", {{"value", value}}), no_unicode_mark);
@@ -588,6 +607,8 @@ private:
     if (is_long_type) {
       const auto is_too_long = fill("is_too_long", {{"value", value}});
       mark_if(is_too_long, too_long_mark);
+      // The checksum stands in for the value. An update of only this column must still make the
+      // old and the new row differ, or the trigger would write no entry.
       content = "if(" + is_too_long + ", convert(crc32(" + value + ") using utf8mb4), "
                 + content + ")";
     }
@@ -601,6 +622,8 @@ private:
         {"target", quoted(source.target)},
         {"table", source.table.sql_name},
         {"last_staged", "@" + bare_identifier(derived_name(source.table.name))}};
+    // The number of a transaction is slow to get. If it is not needed, each statement counts as
+    // one.
     if (!source.is_atomic) arguments.emplace_back("transaction_number", "now(6)");
     return arguments;
   }
@@ -699,6 +722,8 @@ private:
                        {"target", quoted(child->target)},
                        {"last_staged", "@" + bare_identifier(derived_name(root.table.name))}});
         };
+        // An index that the trigger names can be dropped later. The probes find that out, and
+        // the trigger then uses the query without hints.
         statements probes{fill(
             "probe_indexes",
             {{"source", " from " + child->table.sql_name + key_hint(*child) + " where true"}})};
@@ -760,6 +785,8 @@ private:
                     + exact_text(column, assigned->second) + ", " + content + ")";
       return json_member(column, value, content);
     };
+    // A way can lead back to the row that the statement changes. Its own trigger captures that
+    // one, so it is left out here.
     const bool has_root = child.table.sql_name == root.table.sql_name;
     return fill("cascaded_rows",
                 {{"is_deleted", join(deleting, std::identity(), " or ")},

@@ -110,7 +110,9 @@ public:
                ? identifier(search_path_.front()) + "." + identifier(name)
                : identifier(name.substr(0, dot)) + "." + identifier(name.substr(dot + 1));
   }
-  /// A trigger's text is read with the settings of the application's session.
+  /// A trigger's text is read with the settings of the application's session, where
+  /// `standard_conforming_strings` decides what a backslash means. In E'…' it is always an
+  /// escape.
   sql_fragment quoted(std::string_view content) const override {
     if (content.find('\\') == content.npos) return text_literal(content);
     std::string escaped;
@@ -134,7 +136,8 @@ public:
     return fill("row_as_json", {{"names", name_array(source)},
                                 {"values", join(source.columns, value_of, ",\n      ")}});
   }
-  /// Not every type has an order, but its text has. The column itself can come from an index.
+  /// Not every type has an order, but its text has. Numbers, UUIDs and texts are sorted without
+  /// a conversion, so that an index can serve the query.
   sql_fragment sort_key(const local_column& column, const sql_fragment& row) const override {
     const auto value = row + "." + identifier(column.name);
     const auto& type = column.base_type.text();
@@ -156,6 +159,7 @@ public:
     for (const auto& row : rows) {
       for (const auto& content : row)
         append_copied(lines, content);
+      // Replaces the tab after the last value.
       lines.back() = '\n';
     }
     return session.copy("copy " + into + " from stdin", lines);
@@ -163,6 +167,8 @@ public:
 
   sql_fragment has_number(std::span<const std::uint64_t> numbers) const override {
     const auto [first, last] = std::ranges::minmax(numbers);
+    // No number occurs twice, so they have a gap exactly if their range is larger than their
+    // count.
     if (last - first >= numbers.size()) return "number = any(" + number_array(numbers) + ")";
     return "number between " + sql_number(first) + " and " + sql_number(last);
   }
@@ -309,6 +315,7 @@ public:
 
   result<session_rights> rights(database::session& session) const override {
     TALLYMESH_TRY(const auto users, rows_of(session, fill("describe_user")));
+    // We find out whether we may act as a replica by trying it.
     const auto replica = session.execute("begin; " + fill("act_as_replica"));
     TALLYMESH_CHECK(session.execute("rollback"));
     if (!replica && replica.error().code != errc::forbidden) return replica.error();
@@ -484,7 +491,9 @@ public:
     if (!partitioner.empty())
       all.create.push_back(
           fill("allow_new_partitions", {{"function", function}, {"owner", partitioner}}));
-    // Triggers fire in the order of their names, and a later one may change the row again.
+    // Triggers fire in the order of their names, and one of the application may change the row
+    // again. The prefix "0_" lets ours fire before it, so the entries have the order of the
+    // changes.
     const auto add = [&](const char* suffix, const sql_fragment& event,
                          const sql_fragment& level) {
       append(all.create,
@@ -581,6 +590,7 @@ private:
                             {"old_key", row_json(key, "old")}};
     arguments.emplace_back("capture_truncated",
                            quoted(fill("capture_truncated", arguments).text()));
+    // An empty argument hides the section of that name.
     if (!source.omits_long_values) arguments.emplace_back("omit_long_values", "");
     if (!source.table.is_partitioned)
       for (const auto* section :
@@ -609,7 +619,9 @@ private:
                                     + user_.text() + " bypassrls"};
   }
 
-  /// `column`: a row of describe_columns. Empty if it has none.
+  /// The SQL name of the sequence that numbers a column, or empty. `column` is a row of
+  /// describe_columns. The catalog does not link a default such as nextval('name'::text) to its
+  /// sequence, so we then look the name up.
   result<sql_fragment> sequence_in(database::session& session, const text_row& column) const {
     const auto names = quoted_texts(column["default_sql"]);
     if (!column["sequence"].empty() || !column["default_sql"].starts_with("nextval(")
@@ -646,6 +658,8 @@ private:
            .sequence = sequence,
            .identity = row["column_id"],
            .is_always_numbered = row.is_true("is_always_numbered")});
+      // Without its last word, the id of a column names the cluster and the table. Columns have
+      // ids here, so only another table can make a name mean another column unseen.
       table.definition = row["column_id"].substr(0, row["column_id"].rfind(' ') + 1);
       TALLYMESH_CHECK(check_money(session, table.columns.back()));
     }
@@ -732,8 +746,9 @@ private:
     return {};
   }
 
-  /// The output of values depends on these settings of the application's session. Each one
-  /// costs time.
+  /// The text of a value depends on settings of the application's session, so the capture
+  /// function sets its own. Each one costs time in every call, so it gets only those that its
+  /// columns need.
   static sql_fragment output_settings(const capture& source) {
     const auto has = [&](column_kind kind) {
       return std::ranges::any_of(source.columns, [&](const auto& column) {
@@ -815,7 +830,8 @@ result<std::unique_ptr<dialect>> postgresql_dialect(database::session& session) 
   std::vector<std::string> path;
   for (const auto& row : schemas)
     path.push_back(row["schema_name"]);
-  // A schema that is created later must not hide the tables that we have.
+  // Our tables are in the first schema of `path`. If another schema has got in front of the one
+  // that has them, we would no longer find them. So that one moves to the front.
   const auto home = std::ranges::find_first_of(path, homes);
   if (home != path.end()) std::rotate(path.begin(), home, home + 1);
   auto opened = postgresql_dialect(std::move(path), schemas.front()["user_name"]);
@@ -824,6 +840,8 @@ result<std::unique_ptr<dialect>> postgresql_dialect(database::session& session) 
   if (cluster) opened->define("cluster", opened->quoted(cluster->at(0)));
   const auto& encoding = schemas.front()["encoding"];
   opened->has_narrow_encoding = encoding != "UTF8";
+  // Each text in LATIN1 can be converted to UTF-8. In other encodings, one that cannot would
+  // fail a whole query, so a function must mark it.
   if (encoding == "UTF8" || encoding == "LATIN1") return opened;
   if (const auto created = session.execute(sql.fill("create_readable_function")); !created)
     return make_error(errc::bad_config,

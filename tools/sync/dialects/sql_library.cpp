@@ -22,6 +22,8 @@ static std::size_t statement_length(std::string_view text) {
   return std::min(end, text.size() - (text.ends_with(';') ? 1 : 0));
 }
 
+/// The files of the database are read after the common ones, so their sections replace those
+/// with the same name.
 sql_library::sql_library(std::string_view folder) {
   for (const auto& [path, text] : sql_files())
     if (path.find('/') == path.npos) read(text);
@@ -48,6 +50,8 @@ const std::string& sql_library::section(std::string_view name) const {
   return found->second;
 }
 
+/// A placeholder stands for the first argument with its name, or else a constant, or else
+/// another section. Only the text of a section is searched for further placeholders.
 void sql_library::expand(std::string_view text, const sql_arguments& arguments,
                          sql_fragment& out) const {
   for (auto at = text.find('{'); at != text.npos; at = text.find('{')) {

@@ -52,13 +52,16 @@ index_text parse_index(std::string_view sql) {
       if (to_lower(part).ends_with(order)) part.resize(part.size() - order.size());
     index.parts.push_back(trusted_sql(part));
   }
+  // The predicate can end with a comment, so a line break follows it.
   constexpr std::string_view keyword = "where";
   if (const auto where = to_lower(sql).find(keyword); where != sql.npos)
     index.predicate = trusted_sql(sql.substr(where + keyword.size())) + "\n";
   return index;
 }
 
-/// The value of an index's expression for the row "new".
+/// The value of an index's expression for the row "new". The expression names columns without a
+/// row, so a subquery gives it the new values under these names. A column that is there
+/// needlessly does no harm, so a search for its name is enough.
 sql_fragment of_new_row(const local_table& table, const sql_fragment& expression) {
   sql_fragment columns = "1";
   for (const auto& column : table.columns)
@@ -67,7 +70,7 @@ sql_fragment of_new_row(const local_table& table, const sql_fragment& expression
   return "(select " + expression + " from (select " + columns + "))";
 }
 
-/// Without an asterisk, the text cannot end the comment.
+/// A comment of SQL with this text. Asterisks are replaced, so that the text cannot end it.
 sql_fragment block_comment(std::string text) {
   std::ranges::replace(text, '*', '?');
   return "/* " + trusted_sql(text) + " */";
@@ -165,7 +168,7 @@ public:
       keys.back().parts.push_back({row["child_column"], row["parent_column"],
                                    row.is_true("has_same_type") ? sql_fragment("=") : "= +"});
     }
-    // SQLite takes a reference to a column that does not exist.
+    // SQLite accepts a foreign key to a column that does not exist. We leave such a key out.
     std::erase_if(keys, [](const foreign_key& key) {
       return std::ranges::count(key.parts, "", &foreign_key::part::parent) > 0;
     });
@@ -305,8 +308,8 @@ private:
                                               : fill("json_text", {{"value", value}})}});
   }
 
-  /// R7.8: the JSON of a row in the trigger of an update. The key comes first, and always
-  /// stays.
+  /// R7.8: the JSON of a row in the trigger of an update. A member that is left out takes the
+  /// comma before it along. The first member has none, but it is of the key, and always stays.
   sql_fragment updated_row_json(const capture& source, const sql_fragment& row) const {
     if (!source.omits_long_values) return row_json(source, row);
     const auto is_same = [&](const local_column& column) {
@@ -351,6 +354,7 @@ private:
         {"conflicts", conflicts.empty()
                           ? "(" + in_row("tally_row", key) + ") = (" + in_row("new", key) + ")"
                           : join(conflicts, std::identity(), " or ")}};
+    // The first argument with a name counts, so these two replace those in `arguments`.
     sql_arguments of_update{{"new_json", updated_row_json(source, "new")},
                             {"old_json", updated_row_json(source, "old")}};
     append(of_update, arguments);
@@ -384,7 +388,9 @@ private:
       described.sql_name = table(name);
       described.fingerprint = row["rootpage"] + definition;
       described.has_mark = definition.find(derived_name(described.name)) != definition.npos;
-      // Only where it is needed, because it also overrides the statements in triggers.
+      // A constraint with ON CONFLICT REPLACE would let our writes remove other rows. OR ABORT
+      // overrides that, but also the clauses of statements in triggers. So we add it only where
+      // the table may have such a constraint.
       if (to_lower(definition).find("conflict") != definition.npos)
         described.conflict_clause = " or abort";
     } else if (type == "index" && name.starts_with("tally_")) {
@@ -395,7 +401,8 @@ private:
     } else if (type == "trigger" && name.starts_with(write_guard_name(described.name))) {
       described.write_guards.push_back(name);
     } else if (type == "trigger") {
-      // A full-text index that misses a change is corrupt.
+      // A trigger that names a virtual table must fire for the applier too, because a full-text
+      // index that misses a change is corrupt.
       described.application_triggers.push_back(
           {name, row.is_true("names_virtual_table"), {}, {}, definition});
       // The newest trigger fires first, and ours must see a row before others change it again.
@@ -423,6 +430,8 @@ private:
         table.unique_keys.emplace_back();
         table.conflicts.push_back("(" + index.predicate + ")");
       }
+      // An empty name marks a partial index or an expression. Such an index can make REPLACE
+      // remove a row, but is no key, and is taken out of `unique_keys` below.
       table.unique_keys.back().push_back(row.is_true("is_partial") ? "" : column);
       const auto part_number = table.unique_keys.back().size() - 1;
       sql_fragment part = "null";

@@ -150,6 +150,7 @@ result<cluster> cluster::open(const kafka_settings& settings, std::size_t follow
 }
 
 result<std::string> cluster::id() {
+  // The id comes with the metadata, and `topics` reports a failure to get that sooner.
   TALLYMESH_CHECK(topics());
   char* raw = rd_kafka_clusterid(connection_->get(), request_timeout_ms);
   if (raw == nullptr) return connection_->failure("the brokers name no cluster");
@@ -187,6 +188,7 @@ result<std::vector<std::int64_t>> cluster::offsets(const partition_list& partiti
   const owned<rd_kafka_topic_partition_list_t, rd_kafka_topic_partition_list_destroy> list(
       rd_kafka_topic_partition_list_new(static_cast<int>(partitions.size())));
   for (const auto& [topic, number] : partitions)
+    // In the place of a time, this request also takes the marks for the beginning and the end.
     rd_kafka_topic_partition_list_add(list.get(), topic.c_str(), number)->offset = bound;
   if (const auto code =
           rd_kafka_offsets_for_times(connection_->get(), list.get(), request_timeout_ms))
@@ -230,6 +232,7 @@ cluster::read_range(const partition_list& partitions, std::span<const std::int64
         TALLYMESH_TRY(const auto item, records.poll(i));
         if (!item) break;
         next[i] = item->content ? item->content->offset + 1 : item->end_offset;
+        // Offsets can have gaps, so the next record can already be beyond the range.
         if (item->content && next[i] <= end) TALLYMESH_CHECK(visit(indexes[i], *item->content));
         last_record = steady::now();
       }
@@ -245,6 +248,9 @@ result<void> cluster::read_ends(const partition_list& partitions,
                                 const std::function<bool(std::size_t, const record&)>& visit) {
   TALLYMESH_TRY(auto lowest, first_offsets(partitions));
   TALLYMESH_TRY(auto ends, end_offsets(partitions));
+  // Each pass reads the records before those of the last one, and 16 times as many. A partition
+  // is finished when its end has come down to `lowest`, which we raise once `visit` is
+  // satisfied.
   for (std::int64_t count = 8; lowest != ends; count = std::min(16 * count, INT64_MAX / 16)) {
     auto first = ends;
     for (std::size_t i = 0; i < first.size(); ++i)
@@ -343,6 +349,8 @@ result<std::optional<reader::item>> reader::poll(std::size_t partition) {
       return std::nullopt;
     return std::string_view(static_cast<const char*>(content), size);
   };
+  // A record without a time has -1. It gets 1, because 0 in a partition's progress means that
+  // it has had no record.
   const auto written_ms =
       std::max<std::int64_t>(rd_kafka_message_timestamp(message, nullptr), 1);
   const auto new_key = header("__debezium.newkey");

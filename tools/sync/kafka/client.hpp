@@ -24,8 +24,9 @@ class connection; // a handle of the library
 
 class cluster {
 public:
-  /// `followed`: how many partitions it will follow. They share 256 MiB of buffers, and other
-  /// requests wait while the brokers wait for their records.
+  /// `followed` is the number of partitions that it will follow; they share 256 MiB of buffers.
+  /// A broker delays its answer to a fetch while it has no records, and our other requests wait
+  /// behind it. So if none is followed, we allow only a very short delay.
   static result<cluster> open(const kafka_settings& settings, std::size_t followed = 0);
 
   result<std::string> id();

@@ -20,6 +20,8 @@ struct newest_record {
     constexpr std::size_t max_unreadable = 1000;
     auto decoded = decoder.decode(received);
     const bool is_row = decoded.has_row() || decoded.type == event::kind::remove;
+    // A record that is ours or unreadable is kept only until we find a row. Without one, it
+    // says why the table cannot be shared.
     if (!is_row && (decoded.is_ours || decoded.type == event::kind::unreadable)) {
       if (!content) content = std::move(decoded);
       ++unreadable;
@@ -36,6 +38,7 @@ struct newest_record {
 local_table table_of(const std::string& name, const event& last, std::size_t partitions) {
   local_table table{name};
   if (last.is_ours || last.type == event::kind::unreadable) {
+    // A table without columns would count as missing, so it gets a made-up one.
     table.columns.push_back({"record"});
     table.failed_precondition =
         last.is_ours ? advised_text{advice::events_from_chain,
@@ -102,6 +105,8 @@ result<std::vector<std::string>> topic_catalog::tables() {
   const auto prefix = settings_.topic_of("");
   std::vector<std::string> names;
   for (const auto& [topic, partitions] : *topics_) {
+    // Debezium's default for the markers is "SERVER.transaction". The pattern covers that topic
+    // only if its prefix is just "SERVER.".
     const bool has_markers =
         topic == settings_.transaction_topic
         || (std::ranges::count(prefix, '.') == 1 && topic == prefix + "transaction");
@@ -143,6 +148,8 @@ result<void> topic_catalog::read_topics(const std::vector<std::string>& tables) 
 
 result<local_table> topic_catalog::describe(const std::string& table) {
   if (!described_.contains(table)) {
+    // The other tables are likely to be asked for next, and reading their topics together is
+    // faster.
     TALLYMESH_TRY(auto names, tables());
     std::erase_if(names, [&](const std::string& name) {
       return name == table || described_.contains(name)
@@ -238,6 +245,7 @@ void topic_catalog::start_survey(const std::string& remembered) {
       for (const auto& column : times->get_object())
         seen.first_seen_ms[std::string(column.key())] = number_at(*times, column.key());
     seen.doubted_through_ms = number_at(stored, "doubted_through_ms");
+    // Observations that we have already are kept, because the reader may have added to them.
     observed_.try_emplace(table.name, std::move(seen));
     remembered_[std::string(name)] = {std::move(table), "", text_at(stored, "collection")};
   }
@@ -297,6 +305,7 @@ topic_catalog::each_row(const table_binding& binding,
   const auto columns = binding.columns();
   const auto selected = [&](const field_binding* shared) {
     const auto& column = shared->column;
+    // The first character of the table's name is the quote that its database uses.
     const auto name = debezium::quoted_name(column.name, table.sql_name.text().front());
     // Events also have ranges and types of extensions as texts. A cast would change an inet.
     if (table.is_postgresql && column.type == "longtext")

@@ -138,7 +138,7 @@ partition_finder::find(const std::vector<std::string>& tables) {
   }
   if (roots.empty()) return partitions_by_table;
 
-  // A partition can be in another schema, whose topics we may have no right to read.
+  // The producer's other topics begin with the same first word as ours.
   TALLYMESH_TRY(const auto all_topics, catalog_.brokers().topics());
   const auto prefix = kafka.topic_of(""), server = prefix.substr(0, prefix.find('.') + 1);
   std::vector<std::string> ours, others;
@@ -149,6 +149,8 @@ partition_finder::find(const std::vector<std::string>& tables) {
       others.push_back(topic);
   TALLYMESH_CHECK(catalog_.refresh());
   TALLYMESH_CHECK(update_samples(ours));
+  // A partition can be in another schema. We may have no right to read the topics there, so a
+  // failure is ignored.
   std::ignore = update_samples(others);
 
   for (const auto& table : roots) {
@@ -159,7 +161,10 @@ partition_finder::find(const std::vector<std::string>& tables) {
       return entry.first != own_topic && has_columns_of(table, entry.second);
     };
     const auto name = table.name.substr(table.name.rfind('.') + 1);
-    // Two partitions share no row, so the larger of two such topics is that of the whole table.
+    // Whether its snapshot has the rows of another topic, which shows that it is partitioned,
+    // whatever the names. A partition shares rows with its own root too, so we leave out a
+    // topic that seems to be that root: by its name, or because it is the larger of two
+    // snapshots.
     const bool has_rows_of_another = std::ranges::any_of(samples_, [&](const auto& entry) {
       const auto& other = entry.second;
       const bool is_root = !other.table || name.starts_with(other.table->name)
@@ -169,6 +174,8 @@ partition_finder::find(const std::vector<std::string>& tables) {
     for (const auto& entry : samples_) {
       if (!is_alike(entry)) continue;
       const auto& other = entry.second;
+      // If we have seen the whole snapshot, and it lacks the rows of this topic, that is no
+      // partition.
       const bool has_other_rows =
           root.is_whole && !other.snapshot_rows.empty() && !has_snapshot_of(root, other);
       if (!has_other_rows && (has_rows_of_another || other.table->name.starts_with(name)))

@@ -51,7 +51,8 @@ database::cell dynamic_cell(const field_binding& binding, const json::value& inp
   if (kind == field_kind::int64 || kind == field_kind::decimal || kind == field_kind::boolean)
     if (auto number = database::decimal_cell(text); number.type == cell_type::number)
       return number;
-  // With a zone, `cell_for` writes the time on its clocks.
+  // If the rule has a zone, `cell_for` writes the local time of that zone, without an offset.
+  // So we read it back as such a time.
   if (kind == field_kind::datetime && !binding.rule.zone.empty() && reads_as_text(binding.rule)
       && !binding.rule.values)
     if (auto time = database::time_cell(cell_type::local_datetime, text);
@@ -98,8 +99,8 @@ std::string wall_time(const std::string& utc, const std::string& zone) {
   return text;
 }
 
-/// The reverse. A time that the clocks of the zone skip or repeat stays, so its row is
-/// rejected.
+/// The reverse. A time that the clocks of the zone skip or repeat has no single instant, and is
+/// left as it is. Its row is rejected if it then reads back as another value (R2.3).
 std::string utc_time(const std::string& wall, const std::string& zone) {
   const auto parsed = configs::parse_time(wall, configs::day_order::ymd);
   const auto utc = parsed ? configs::to_utc(*parsed, zone) : parsed.error();
@@ -114,7 +115,8 @@ bool shows_wall_time(const field_binding& binding) {
 
 /// Reads the text that the database writes for a value of the column.
 database::cell cell_in(const field_binding& binding, std::string_view text) {
-  // MySQL writes a float of four bytes as a double.
+  // Our triggers in MySQL write a float of four bytes with the digits of a double, so we
+  // shorten it again.
   if (is_verbatim(binding) && binding.column.kind == column_kind::float4)
     return database::text_cell(contracts::canonical_text({.kind = field_kind::float32}, text)
                                    .value_or(std::string(text)));
@@ -125,7 +127,6 @@ database::cell cell_in(const field_binding& binding, std::string_view text) {
     return database::decimal_cell(amount);
   }
   switch (binding.column.kind) {
-
   case column_kind::boolean:
     if (binding.field->kind == field_kind::int64 && !binding.rule.values)
       return number_cell(text == "t" ? 1 : 0);
@@ -161,7 +162,8 @@ database::cell captured_cell(const field_binding& binding, const json::value& in
 }
 
 result<value> read_field(const field_binding& binding, const database::cell& local) {
-  // SQLite takes 'true' for false, and a partner would get 1.
+  // In SQLite, the text 'true' counts as false in a condition. If we read it as a boolean, a
+  // partner would get 1, which means the opposite.
   if (binding.column.kind == column_kind::dynamic && binding.field->kind == field_kind::boolean
       && !binding.rule.values && local.type == cell_type::text && local.text != "0"
       && local.text != "1")
@@ -184,6 +186,8 @@ std::optional<result<value>> read_member(const field_binding& binding, const jso
   if (binding.column.name.empty()) return read_field(binding, {});
   if (const auto* content = member(row, binding.column.name))
     return read_field(binding, captured_cell(binding, *content));
+  // An old entry can have a former name of the column. And a value that could not be captured
+  // has a mark before its name, so the present name is tried again too.
   auto names = binding.former_columns;
   names.push_back(binding.column.name);
   for (const auto& name : names) {
@@ -266,6 +270,7 @@ database::cell cell_for(const field_binding& binding, const value_map& row) {
   if (content == nullptr || content->is_null() || !unreadable_cause(*content).empty())
     return {};
   const auto column = binding.column.kind;
+  // A translation yields the local code, which is a text whatever the kind of the field.
   const auto kind = binding.rule.values ? field_kind::text : binding.field->kind;
   auto text = local_text(binding.rule, *content);
   const bool is_dynamic = column == column_kind::dynamic;
@@ -288,7 +293,8 @@ database::cell cell_for(const field_binding& binding, const value_map& row) {
   if (kind == field_kind::datetime
       && (column == column_kind::local_datetime || (is_dynamic && !binding.rule.zone.empty())))
     return {cell_type::text, wall_time(text, binding.rule.zone)};
-  // MySQL would compare a number and a text as floats.
+  // A number is not passed as a text, because MySQL would then compare it with the column as a
+  // float.
   if (column == column_kind::number || (is_dynamic && kind == field_kind::int64))
     if (auto number = database::decimal_cell(text); number.type == cell_type::number)
       return number;
@@ -308,6 +314,8 @@ std::string irreversibility(const field_binding& binding) {
   const auto is_declared = [&](std::string_view word) {
     return column.type.text().find(word) != std::string::npos;
   };
+  // `as` takes several notations of one number or time, and we write only one of them back.
+  // That changes the value only if the column keeps the text as it was written.
   const bool holds_text =
       column.kind == column_kind::other || column.kind == column_kind::text
       || column.kind == column_kind::padded_text
@@ -443,6 +451,7 @@ value_map table_binding::project(const value_map& row) const {
     const auto& name = binding.field->name;
     const auto* content = find(row, name);
     const bool has_value = content != nullptr && !content->is_null();
+    // A missing value means NULL only if the account could have seen one.
     const bool is_readable =
         has_value ? unreadable_cause(*content).empty() : !opaque.contains(name);
     if (is_readable) shared.emplace_back(name, has_value ? *content : value());
@@ -577,10 +586,13 @@ sql_fragment table_binding::key_condition(const dialect& sql, const value_map& k
 bool table_binding::is_logged(const row_key& key) const {
   if (!sends_by_log || !receives) return sends_by_log;
   const auto values = key_values(*declared, key);
+  // A key that we cannot decode counts as sent, so the applier leaves its row alone.
   return !values || may_store(*declared, account.actor(), *values);
 }
 
 sql_fragment table_binding::logged_condition(const dialect& sql) const {
+  // A table that only sends has all its rows sent. In one that also receives, the first field
+  // of the key names the writer of a row.
   const auto* owner = receives ? column_of(rules.key.front()) : nullptr;
   if (owner == nullptr) return "true";
   const auto has_value = [&](const std::string& text) {
@@ -593,6 +605,9 @@ sql_fragment table_binding::logged_condition(const dialect& sql) const {
 }
 
 const field_binding* table_binding::constant_owner() const {
+  // The reader of the log takes our value for the text of the missing column. That would be
+  // wrong with a mapping, which can translate it, and for a boolean, which PostgreSQL writes as
+  // "t" or "f".
   if (own_values.size() != 1 || !settings.map.empty()) return nullptr;
   const auto* owner = column_of(declared->fields[declared->key.front()].name);
   return owner != nullptr && owner->field->kind != field_kind::boolean ? owner : nullptr;
@@ -600,6 +615,7 @@ const field_binding* table_binding::constant_owner() const {
 
 result<value> typed_value(const contracts::field& field, std::string_view text) {
   if (!text.empty()) return contracts::value_from_text(field, text);
+  // For an optional field, `value_from_text` would take the empty text for NULL.
   auto required = field;
   required.optional = false;
   return contracts::value_from_text(required, text);

@@ -71,12 +71,14 @@ struct table_binding {
   /// there. Returns that column in this case, and null otherwise.
   const field_binding* constant_owner() const;
 
-  /// Derives all else of a captured change from its number, its time and its images.
+  /// Fills in the members of a captured change that follow from its number, its time and its
+  /// images.
   void complete(entry& change) const;
 
   /// Reads a row as dialect::row_json writes it. A field whose column is not there is left out.
   row_image read(std::string_view row_json) const;
-  /// Nothing if the column is not there, and nothing within it for NULL.
+  /// The text of a column. The outer optional is empty if the column is not there, and the
+  /// inner one if it is NULL.
   using column_text = std::optional<std::optional<std::string_view>>;
   /// The same from the texts that PostgreSQL writes. `text_of` gets indexes of `fields`.
   row_image read_columns(const std::function<column_text(std::size_t)>& text_of) const;
@@ -91,7 +93,9 @@ struct table_binding {
   /// Why a row of the chain cannot be applied: a bound value has no key here, or is invalid.
   /// Empty if it can.
   std::string decryption_problem(const value_map& row) const;
-  /// Whether a row or key of the chain has the constants of the mapping.
+  /// A mapping can give a field a constant instead of a column. A row of the chain then belongs
+  /// in the local table only if it has these constants. Returns whether this one does; with
+  /// `only_key`, as far as its key shows.
   bool has_constants(const value_map& row, bool only_key) const;
 
   /// Null if the field has no column.

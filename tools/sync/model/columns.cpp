@@ -28,6 +28,7 @@ std::string usable_name(const std::string& name, const std::vector<contracts::fi
       "tableoid", "xmin",      "xmax",      "cmin",        "cmax",
       "ctid",     "db_row_id", "db_trx_id", "db_roll_ptr", "fts_doc_id"};
   const auto lower = to_lower(name);
+  // Of names that differ only in case, the one in lower case stays as it is.
   const bool is_ambiguous =
       lower != name && std::ranges::any_of(others, [&](const auto& other) {
         return other.name != name && equals_ignoring_case(other.name, name);
@@ -140,6 +141,8 @@ std::vector<std::string> lost_local_columns(const table_settings& table,
   return names;
 }
 
+/// The digest covers the table's definition, and the name and the id or place of each shared
+/// column.
 std::string definition_digest(const table_settings& table, const local_table& present) {
   auto described = present.definition;
   bool has_local_columns = false;
@@ -153,6 +156,7 @@ std::string definition_digest(const table_settings& table, const local_table& pr
 }
 
 bool has_recorded_ids(const local_table& present, const recorded_catalog& before) {
+  // The id of a column is "CLUSTER TABLE NUMBER", so without its last word it names the table.
   const auto table_in = [](const std::string& id) { return id.substr(0, id.rfind(' ')); };
   const auto table = present.columns.empty() ? "" : table_in(present.columns.front().identity);
   return !table.empty() && std::ranges::any_of(before, [&](const auto& column) {
@@ -173,6 +177,8 @@ std::string why_columns_are_doubted(const table_settings& table, const local_tab
   const auto has_gone = [](const std::string& name) {
     return "the column " + name + " has gone, and may have got the name of a shared one";
   };
+  // Before the first run, the state has no record of the columns. The file is then all that
+  // shows what a person has chosen.
   if (before.empty()) {
     const auto lost = lost_local_columns(table, present, declared);
     if (!lost.empty()) return has_gone(lost.front());
@@ -193,6 +199,8 @@ std::string why_columns_are_doubted(const table_settings& table, const local_tab
   bool has_moved_back = false;
   for (const auto& [name, former] : before) {
     const auto found = now.find(name);
+    // A former place of 0 means that the column had been dropped, so one that has its name now
+    // is another one.
     if (found != now.end()) {
       if (is_shared(name)
           && (former.place == 0 || (is_proven && found->second.identity != former.identity)))
@@ -206,6 +214,7 @@ std::string why_columns_are_doubted(const table_settings& table, const local_tab
         return "the column " + name + " has gone, and may be called " + added->name + " now";
     }
   }
+  // If all columns were shared, no swap of their names can have exposed a private one.
   const bool had_local_columns =
       !std::ranges::all_of(before, is_shared, &recorded_catalog::value_type::first);
   if (!had_local_columns

@@ -14,12 +14,14 @@ using contracts::field_kind;
 constexpr std::string_view stars = "***", uuid_prefix = "00000000-0000-0000-";
 constexpr std::size_t random_digits = 16, min_random_digits = 8;
 
+/// Cuts the text, or pads it with stars, to a length that the field takes.
 std::string fitted_to(const contracts::field& declared, std::string text) {
   text.resize(std::clamp<std::size_t>(text.size(), declared.min, declared.max), '*');
   return text;
 }
 
-/// `digits`: hexadecimal, or empty.
+/// The placeholder with this random part. `digits` is hexadecimal, or empty for the placeholder
+/// that all rows share.
 value with_digits(const contracts::field& declared, const std::string& digits) {
   const auto parsed = [&](const std::string& text) {
     const auto found = contracts::value_from_text(declared, text);
@@ -76,6 +78,7 @@ bool is_placeholder(const contracts::field& declared, const value& content) {
   const auto text = raw != nullptr ? std::string(as_text(*raw)) : content.to_text();
   if (!has_distinct_placeholders(declared) || text.size() < stars.size() + min_random_digits)
     return false;
+  // We take the random part out of the value, and see whether it yields that very value again.
   const auto digits = text.substr(stars.size(), random_digits);
   return digits.find_first_not_of("0123456789abcdef") == digits.npos
          && content == with_digits(declared, digits);

@@ -83,6 +83,8 @@ table_settings read_table(section& entries, const settings& file) {
                               "has state_in_database = true; or give it a file of its own");
   for (const auto& other : file.tables) {
     if (other.local == out.local) entries.fail("local", out.local + " is named twice");
+    // Several local tables may use one table of the chain. But at most one of them may receive,
+    // none may go both ways, and the changes must not come from a log.
     if (other.chain == out.chain
         && ((other.receives() && out.receives()) || other.way == direction::both
             || out.way == direction::both || file.reads_log()))
@@ -142,6 +144,7 @@ void check_topic(section& entries, const table_settings& table, const settings& 
     entries.fail("direction",
                  "with [kafka], all tables have \"capture\", or all have \"mirror\"");
   if (table.keeps_history) entries.fail("history", "a topic is a history already");
+  // The star lets us use the check of patterns for the characters of a name.
   if (!why_topics_are_invalid(table.local + "*").empty())
     entries.fail("local", "the name of a topic has only letters, digits, dots, - and _");
 }
@@ -267,10 +270,13 @@ result<settings> parse_settings(std::string_view text, const std::string& path) 
     if (out.kafka) check_topic(table, listed, out);
     out.tables.push_back(std::move(listed));
   }
+  // Kafka as a source counts as a log. That is how `reads_kafka` and `writes_kafka` tell the
+  // two directions apart.
   if (out.kafka && std::ranges::none_of(out.tables, &table_settings::is_mirror))
     out.capture = capture_method::log;
   if (state.failure) return *state.failure;
   if (out.connection.starts_with("sqlite")) { // like other paths, from the folder of the file
+    // `start` is behind "://", or at the end of the text if that is missing.
     const auto start = std::min(out.connection.find("://"), out.connection.size() - 3) + 3;
     out.connection.replace(start, out.connection.npos,
                            std::filesystem::path(path).parent_path()
@@ -362,6 +368,8 @@ result<client::connection> connect_gateway(const settings& file) {
     where.token = trim(token);
   }
   TALLYMESH_TRY(auto found, find_gateway(where));
+  // By default, an answer that may be old prints a warning, which is meant for a single
+  // command.
   found.target.on_stale = {};
   return client::connection(std::move(found.target));
 }

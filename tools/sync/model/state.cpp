@@ -92,7 +92,8 @@ stored_cells cells_of(const column_state& column) {
   return cells;
 }
 
-/// Nothing if no cell has changed.
+/// Writes the key, and those cells of `after` that differ from `before`. No statement if there
+/// are none.
 statements upsert_changed(const dialect& sql, const std::string& table, const stored_cells& key,
                           const stored_cells& before, const stored_cells& after) {
   std::vector<std::string> names;
@@ -195,6 +196,8 @@ statements store_table_state(const dialect& sql, const std::string& table,
     append(all,
            upsert_changed(sql, "tally_columns", column_key, cells_of(old), cells_of(column)));
   }
+  // A table whose members all have their initial values needs no row. Its columns have their
+  // own.
   if (after == table_state{.columns = after.columns})
     all.push_back(sql.fill("forget_table", {{"table_name", sql.text(table)}}));
   else

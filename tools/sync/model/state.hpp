@@ -47,7 +47,9 @@ struct sync_state {
   std::vector<std::string> tables_with(table_role role) const;
 };
 
-/// The rows of tally_state, named like the members above.
+/// The rows of tally_state, named like the members above. Two are stored under other names:
+/// `height` as "mirror_height", and `claimed_height` as "height", because that is the one that
+/// the readers of mirrors query.
 enum class state_key {
   chain,
   instance,

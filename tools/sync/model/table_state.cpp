@@ -35,6 +35,8 @@ void handle(table_state& state, const events::invalidated&) {
 
 void handle(table_state& state, const events::blocked& event) {
   handle(state, events::invalidated{});
+  // R1.5: a table that receives misses the changes from here on. If it has missed earlier ones
+  // too, the earlier height stays.
   if (state.receives_from && !state.missed_since) state.missed_since = event.height;
 }
 
@@ -89,6 +91,8 @@ void handle(table_state& state, const events::repair_needed&) {
 }
 
 void handle(table_state& state, const events::load_finished&) {
+  // The differences were counted before the repair, so another comparison must count them
+  // again.
   if (state.sending == sending_phase::repairing && state.verified.differences > 0)
     state.verified.suspicion = "it was repaired";
   state.sending = sending_phase::live;
@@ -110,7 +114,8 @@ void handle(table_state& state, const events::reloaded& event) {
     state.first_load = state.first_load.value_or(event.height);
   } else if (is_new) {
     state.receiving = receiving_phase::loading;
-    // It has had changes before, under other rights or with other columns (R1.5).
+    // R1.5: if it has had changes before, that was under other rights or with other columns. An
+    // empty `applied_height` compares as less than any height.
     if (!state.missed_since && event.applied_height >= state.receives_from.value_or(0))
       state.missed_since = event.applied_height;
   }
@@ -186,6 +191,7 @@ void handle(table_state& state, const events::comparison_ended& event) {
   if (event.differences == 0) state.missed_since.reset();
 }
 
+/// The digest of all differences goes too, because it may cover this row.
 void handle(table_state& state, const events::row_erased& event) {
   const auto prefix = prefix_of_values(event.key);
   std::istringstream words(std::exchange(state.verified.accepted, {}));

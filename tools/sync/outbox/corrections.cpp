@@ -9,8 +9,9 @@ namespace {
 /// A refused entry, and those that follow it until its row is deleted or has another key.
 using row_history = std::vector<stored_entry>;
 
-/// Empty if the entry has no new row. With a deferred key, other rows can briefly have the same
-/// key, and only their values tell them apart (R6.5).
+/// The history of the row that the refused entry `number` leaves under `key`. Empty if that
+/// entry has no new row, or if one of the entries cannot be read. With a deferred key, other
+/// rows can briefly have the same key, and only their values tell them apart (R6.5).
 result<row_history> read_history(local_database& local, const plan& planned,
                                  std::uint64_t number, const row_key& key) {
   TALLYMESH_TRY(auto found, read_entries_of_rows(local, planned, nullptr, {key}, INT64_MAX));
@@ -89,6 +90,8 @@ result<bool> correct(local_database& local, const plan& planned, const row_histo
     return sql.parameter(text_or_null(with_fields(binding, text, sources)));
   };
   for (const auto& row : history) {
+    // The old row of the refused entry is what the chain has, so it stays. Those of the later
+    // entries must match the corrected rows before them.
     const auto& old = row.stored.expect;
     TALLYMESH_CHECK(local.execute(
         "replace_entry_rows",
@@ -123,6 +126,8 @@ result<std::uint64_t> take_corrections(local_database& local, const entry_decode
     TALLYMESH_CHECK(open.join(local, joined));
     later = joined.size() - open.selected().size();
   }
+  // A later transaction can remove the cause without changing the refused row, so it counts
+  // too.
   bool has_correction = later > 0;
   for (const auto& history : histories) {
     TALLYMESH_TRY(const bool is_corrected, correct(local, decoder.planned, history));

@@ -29,6 +29,7 @@ result<selected_entries> entries_in(local_database& local, const selection& entr
         "is_failed_with",
         {{"chosen", sql.fill("has_numbers", {{"numbers", number_list(entries.numbers)}})}});
   if (!entries.rows.empty()) {
+    // A list in SQL cannot be empty, so it begins with a name that nothing has.
     std::set<std::string> tables{""};
     for (const auto& row : entries.rows)
       if (row.hex.empty()) tables.insert(row.table);
@@ -49,6 +50,7 @@ result<std::optional<sql_arguments>> chain_deletes_in(local_database& local,
   const auto& sql = local.sql();
   if (entries.chain_deletes) return std::optional(sql_arguments{{"chosen", "true"}});
   if (entries.rows.empty()) return std::optional<sql_arguments>();
+  // The empty names keep the lists from being empty, which SQL does not allow.
   std::set<std::string> tables{""}, groups{""};
   for (const auto& row : entries.rows)
     if (row.hex.empty()) tables.insert(row.table);
@@ -70,6 +72,9 @@ struct decision_scope {
   removals removed{};
 };
 
+/// Finds what the decision concerns, and counts the rows that it would remove (R4.4). A retry
+/// lets waiting deletes go ahead. A discard gives these up, but removes the local rows that its
+/// transactions have added (R1.4).
 result<decision_scope> scope_of(local_database& local, const entry_decoder* decoder,
                                 const selection& entries, decision choice) {
   decision_scope scope;
@@ -112,7 +117,8 @@ result<std::uint64_t> mark_entries(local_database& local, const sql_fragment& co
   return count;
 }
 
-/// Returns their number. Of paused transactions that go on, only the deletes count.
+/// Marks the entries of the outbox, and returns their number. Of paused transactions that go
+/// on, only the deletes count.
 result<std::uint64_t> decide_entries(local_database& local, const decision_scope& concerned,
                                      decision choice) {
   if (concerned.outbox) {
@@ -251,8 +257,8 @@ std::string entry_version(const std::string& attempts, const std::string& operat
   return "v" + attempts + "-" + operation_id;
 }
 
-/// Its operation, if the entry has this version. Only the sender lets an entry fail again, so
-/// no other version can appear after the check.
+/// The id of the entry's operation, or nothing if the entry no longer has this version. Only
+/// the sender lets an entry fail again, so no other version can appear after the check.
 static result<std::optional<std::string>>
 operation_of_version(local_database& local, std::uint64_t number, const std::string& version) {
   TALLYMESH_TRY(const auto found, local.select("entry_version", {{"number", number}}));
@@ -262,6 +268,7 @@ operation_of_version(local_database& local, std::uint64_t number, const std::str
   return std::optional<std::string>(found.front()["operation_id"]);
 }
 
+/// Like `decide`, but returns false instead of an error if the decision is out of date.
 static result<bool> decide_if_failed(local_database& local, const entry_decoder* decoder,
                                      const selection& entries, decision choice) {
   const auto done = decide(local, decoder, entries, choice, std::nullopt);
@@ -290,6 +297,9 @@ result<bool> replace_version(local_database& local, std::uint64_t number,
   const auto& sql = local.sql();
   TALLYMESH_TRY(const auto operation, operation_of_version(local, number, version));
   if (!operation) return false;
+  // A transaction can have several conflicts, which a person decides one after the other. The
+  // retry below clears the earlier decisions with the rows that were seen, so we save them
+  // first.
   TALLYMESH_TRY(const auto earlier,
                 local.select("earlier_replacements", {{"operation", sql.text(*operation)}}));
   std::map<std::uint64_t, std::string> seen_rows{{number, seen_json}};

@@ -37,6 +37,7 @@ struct waiting_deletes {
   bool has_referenced = false; ///< other local rows depend on some of them
   std::string version;         ///< changes with the set of deletes
 };
+/// `are_local`: the paused deletes of the outbox. Otherwise those of the chain, in the inbox.
 result<waiting_deletes> read_waiting_deletes(local_database& local, bool are_local);
 
 /// The rows that a decision would remove (R4.4).

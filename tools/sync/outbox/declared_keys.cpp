@@ -12,7 +12,8 @@ struct key_history {
   /// By number of an unfinished entry: how many rows it has given the key; -1 if it took one.
   std::map<std::uint64_t, int> changes;
 
-  /// The most that there were before the entry `first`, or after `last`.
+  /// How many rows had the key before the entry `first`, or after the entry `last`, whichever
+  /// is more. It starts from the present number, and takes the later changes back.
   std::int64_t rows_around(std::uint64_t first, std::uint64_t last) const {
     auto before = rows_now, after = rows_now;
     for (auto change = changes.lower_bound(first); change != changes.end(); ++change) {
@@ -24,13 +25,15 @@ struct key_history {
 };
 using key_histories = std::map<row_key, key_history>;
 
-/// Without an index, each query reads the whole table, so one must do.
+/// Sets `rows_now` of each key. Without an index, each query reads the whole table, so we then
+/// ask only once, for all rows.
 result<void> count_rows(local_database& local, const table_binding& binding,
                         key_histories& keys) {
   constexpr std::size_t keys_at_once = 200; // SQLite limits the depth of an expression
   const auto& sql = local.sql();
   const auto key_json = sql.row_json(binding.capture().key(), "tally_row");
-  // `=` can take other keys for equal, and these can be in another part.
+  // The database can take different keys for equal, so the query for one part can also return
+  // rows of another. Each row counts only in the part that has its exact key.
   const auto count = [&](const sql_fragment& condition, const auto& part) {
     return local.each_row(
         "read_matching_rows",

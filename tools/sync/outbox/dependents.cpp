@@ -37,10 +37,13 @@ public:
   void add(entry change, entry_status status, bool is_selected, bool is_on_chain) {
     namer_.name(change);
     const bool is_in_flight = status == entry_status::pending && !change.operation.empty();
-    // It would not have been sent if it depended on an unfinished transaction.
+    // An entry that is on its way would not have been sent if it depended on an unfinished
+    // transaction, so it needs no place in the graph.
     if (is_in_flight && !change.is_split) return;
     if (status == entry_status::pending && change.is_given_up()) return;
     const bool is_failed = status == entry_status::refused || status == entry_status::conflict;
+    // R2.8: such a transaction can only be completed, so only its failed entries can be given
+    // up.
     if (is_irreversible(change) && !is_failed) return;
     const auto id = transaction_of(change);
     auto share = footprint_of(change);
@@ -53,6 +56,8 @@ public:
     out_.order_.hold(id, share);
     if (is_selected) out_.selected_.insert(id);
     if (is_selected && status != entry_status::paused) out_.failed_[change.number] = id;
+    // Each pass sees the entries again, so they are counted only in the first that has their
+    // transaction.
     if (auto& whole = out_.all_.at(id); whole.first_pass == pass_)
       count(whole, change, status, is_on_chain);
   }
@@ -87,6 +92,8 @@ private:
 
   void count(transaction& whole, const entry& change, entry_status status, bool is_on_chain) {
     const auto* table = change.table;
+    // Whether a discard would remove a local row. It does not if a conflict has shown that the
+    // chain has a row with the inserted key, because the local one then gets those values.
     const bool adds_row = table != nullptr && table->receives && !table->is_keyless
                           && change.adds_row() && !(is_on_chain && change.old_key.empty());
     whole.last = change.number;
@@ -192,6 +199,8 @@ unfinished_transactions::ids unfinished_transactions::yielding() const {
 
 result<void> unfinished_transactions::discard(local_database& local, const ids& transactions,
                                               decision choice) const {
+  // R2.8: an entry that is given up by itself first leaves its transaction. Otherwise its
+  // discard would take the sent parts back.
   std::vector<std::uint64_t> omitted;
   std::ranges::copy_if(transactions, std::back_inserter(omitted),
                        [&](auto id) { return all_.at(id).sum.omitted > 0; });
@@ -224,6 +233,8 @@ result<void> unfinished_transactions::update(local_database& local, const ids& t
       numbers.push_back(id);
     else
       names[whole.by].push_back(whole.name);
+    // In SQLite the entries have only counters, so they first get the name by which we select
+    // them.
     if (whole.by == grouping::captured && whole.is_counted)
       TALLYMESH_CHECK(local.execute(
           "name_counted_entries",

@@ -47,7 +47,8 @@ public:
   /// asked, so all of them must have that rule, and none may remove a local row.
   ids yielding() const;
 
-  /// Within a transaction. The sender carries it out.
+  /// Marks the entries of these transactions with the decision, which the sender then carries
+  /// out. Call it within a transaction of the database.
   result<void> discard(local_database& local, const ids& transactions, decision choice) const;
   /// Within a transaction. Joins these transactions into one. They must include all their
   /// dependents. Errors: also refused, if one is paused, partly sent, not captured, or of an

@@ -8,7 +8,8 @@ namespace {
 
 error unreadable_entry(std::string why) { return make_error(errc::malformed, std::move(why)); }
 
-/// Of JSON whose numbers are texts.
+/// Converts JSON from `parse_exactly`. That has made texts of all numbers, so there is no case
+/// for them.
 value value_of(const json::value& content) {
   if (content.is_bool()) return content.get_bool();
   if (content.is_string()) return std::string(content.get_string());
@@ -50,6 +51,7 @@ result<json::value> object_in(const std::string& text, const std::string& column
   return object;
 }
 
+/// Reads a store or a delete that an application has written into the outbox itself.
 result<void> decode_change(entry& written, const outbox_row& stored,
                            const contracts::table& declared) {
   TALLYMESH_TRY(const auto row, object_in(stored.arguments, "arguments", declared.fields));
@@ -115,6 +117,8 @@ result<void> decode_captured(entry& change, const outbox_row& stored,
   return {};
 }
 
+/// Reads the steps back from the column `request`, where they were stored before they were
+/// sent.
 std::vector<step> steps_in(const std::string& request) {
   std::vector<step> steps;
   const auto parsed = parse_exactly(request);
@@ -140,7 +144,9 @@ std::vector<step> steps_in(const std::string& request) {
   return steps;
 }
 
-/// `section`: a query for key_columns.
+/// Visits the entries that `section` selects, with little more than their keys. It must be a
+/// query for key_columns. An entry that the sender has not read yet has no stored key, so we
+/// derive that from its rows.
 result<void> each_entry(local_database& local, const plan& planned, std::string_view section,
                         const sql_arguments& arguments,
                         const std::function<void(const entry&)>& visit) {
@@ -207,6 +213,7 @@ entry decode_entry(const outbox_row& stored, const table_binding* binding,
                .height = number_in(stored.height),
                .created_ms = number_in(stored.created_ms),
                .size_bytes = stored.arguments.size() + stored.expect.size()};
+  // SQLite's triggers write "~" and a counter instead of a transaction; see transaction_namer.
   if (change.is_captured && stored.transaction.starts_with('~'))
     change.change_counter = number_in(stored.transaction.substr(1));
   if (change.decision == decision::replace) // without the row, it is only a retry
@@ -243,6 +250,7 @@ result<applying::local_row> read_local_row(local_database& local, const table_bi
   if (found.empty()) return local_row();
   if (found.size() > 1) return local_row{local_row::presence::duplicated};
   auto image = binding.read(found.front()["row_json"]);
+  // The database can take two keys for equal that differ on the chain, such as "a" and "A".
   if (image.key != key) return local_row{local_row::presence::ambiguous};
   return local_row{local_row::presence::present, std::move(image.values)};
 }
@@ -278,6 +286,7 @@ result<unsent_rows> unsent_among(local_database& local, const plan& planned, std
           if (change.is_new_row() || !change.old_key.empty())
             unsent[change.key] = outbox::created;
         }));
+    // If the query has reached its limit, it can have left out an entry of any of these rows.
     if (count < max_entries) return {};
     for (const auto& key : part)
       unsent[key] = outbox::created;

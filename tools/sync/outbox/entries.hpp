@@ -18,8 +18,8 @@ struct outbox_row {
   static outbox_row from(const dialect& sql, database::session::row values);
 };
 
-/// What cannot be read is in entry::problem. `binding`: that of its local table, or null.
-/// `contract`: that of its target, or null.
+/// It never fails: what cannot be read is in entry::problem. `binding` is that of the row's
+/// local table, and `contract` that of its target. Each can be null.
 entry decode_entry(const outbox_row& stored, const table_binding* binding,
                    const contracts::contract* contract);
 
@@ -45,12 +45,14 @@ using unsent_rows = std::map<row_key, applying::local_row::outbox>;
 /// long to tell, all of them count as created.
 result<unsent_rows> unsent_among(local_database& local, const plan& planned, std::uint64_t at,
                                  const std::set<row_key>& keys);
-/// Calls `visit` with those of these changes that have added a row to the table.
+/// Calls `visit` with the inserts and loaded rows of the table that the chain did not have
+/// after the block `at`.
 result<void> each_unsent_insert(local_database& local, const table_binding& binding,
                                 std::uint64_t at,
                                 const std::function<void(const entry&)>& visit);
 
-/// All such rows, and those with a repair in the outbox.
+/// All rows with an entry that the chain did not have after the block `at`, be it a captured
+/// change or a repair.
 result<std::set<row_key>> all_unsent(local_database& local, const plan& planned,
                                      std::uint64_t at);
 
@@ -60,8 +62,9 @@ result<std::set<row_key>> all_unsent(local_database& local, const plan& planned,
 /// newest that is done.
 result<std::uint64_t> height_to_compare(local_database& local, std::uint64_t head);
 
-/// Sets `state` and `values`. `lock`: the end of a SELECT, or empty. Errors: also refused, if
-/// the key does not fit its columns; overloaded, if the row is locked.
+/// Reads a row of the application's table, and sets only `state` and `values` of the result.
+/// `lock` is the end of a SELECT, or empty. Errors: also refused, if the key does not fit its
+/// columns; overloaded, if the row is locked.
 result<applying::local_row> read_local_row(local_database& local, const table_binding& binding,
                                            const row_key& key, const sql_fragment& lock);
 

@@ -17,6 +17,8 @@ struct member_remover {
   /// Returns whether the row had one of them.
   bool remove_from(json::value& row) {
     if (!row.is_object()) return false;
+    // A condition can have the digest of a field's value under a name of its own. That goes
+    // too, because it would confirm a guess.
     json::object remaining;
     for (const auto& [key, content] : row.get_object())
       if (const std::string name(key);
@@ -126,6 +128,8 @@ result<void> retry(local_database& local, const stored_entry& row) {
   return local.execute("release_waiting");
 }
 
+/// Discards the entry of an erased row, and removes its values. If it has made its transaction
+/// fail, the rest of that is retried without it.
 result<void> discard(local_database& local, const stored_entry& row) {
   const auto& sql = local.sql();
   const auto& change = row.change;
@@ -160,10 +164,12 @@ result<bool> remove_fields(local_database& local, const plan& planned, const sto
   auto stored = row.stored;
   stored.arguments = of_entry.without(stored.arguments);
   stored.expect = of_entry.without(stored.expect);
+  // If the condition had only erased fields, the row must at least exist.
   if (stored.expect == "{}" && stored.expect != row.stored.expect) stored.expect = "present";
   stored.chain_row = of_chain.without(stored.chain_row);
   of_chain.remove_from_steps(stored.request);
   if (of_entry.values.empty() && of_chain.values.empty()) return false;
+  // The message of a failure can quote the value that has caused it.
   const bool hides_detail =
       has_failed_by_itself(row)
       && (of_entry.is_quoted_in(sql, row.detail) || of_chain.is_quoted_in(sql, row.detail));
@@ -203,6 +209,8 @@ public:
 
   result<outbox_trail> run(whereabouts where) {
     if (where == whereabouts::elsewhere) TALLYMESH_CHECK(purge_finished(row_.local_key));
+    // Each pass reads the entries of one key. `take` changes `local_key` when the row moves,
+    // and then another pass follows.
     for (row_key key; where != whereabouts::elsewhere && key != row_.local_key;) {
       key = row_.local_key;
       TALLYMESH_TRY(auto entries,
@@ -217,6 +225,7 @@ public:
       TALLYMESH_CHECK(find_discarded_insert());
       TALLYMESH_CHECK(purge_finished(key));
     }
+    // A call does not show which rows it concerns, so all that are done lose their arguments.
     TALLYMESH_CHECK(local_.execute("forget_finished_calls", {{"height", row_.height}}));
     return trail_;
   }
@@ -262,6 +271,8 @@ private:
     }
     const auto values = change.after ? digest_of(*change.after) : "";
     const bool knows_transactions = local_.sql().traits.knows_transactions;
+    // SQLite does not show transactions. There, an insert that follows an unsent delete counts
+    // as the same row if it has none of the values that `digest_of` covers.
     const bool is_replace =
         unsent_delete_ != nullptr
         && (knows_transactions ? unsent_delete_->change.transaction == change.transaction
@@ -333,6 +344,7 @@ private:
   }
 
   result<void> purge(const stored_entry& stored) {
+    // `purge_finished` clears the finished entries, all at once.
     if (is_finished(stored)) return {};
     if (row_.is_whole()) TALLYMESH_CHECK(discard(local_, stored));
     TALLYMESH_TRY(const bool has_changed,

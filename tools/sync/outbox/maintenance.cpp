@@ -60,6 +60,7 @@ newest_own_change(chain_view& chain, const std::string& table,
                           "only old blocks can show whether this database was restored: "
                               + page.error().context);
       } else if (max_limit > 1) {
+        // A full page can reach into the lost blocks, so we go on with single changes.
         max_limit = 1;
       } else {
         break;
@@ -98,16 +99,20 @@ result<void> rewind(local_database& local, const client::session& session,
     TALLYMESH_CHECK(local.execute("delete_lost_erasures", {{"height", height}}));
   state_values values{{state_key::recoveries, std::to_string(session.recoveries.size())}};
   if (!recovered.lossless) values[state_key::was_registered] = ""; // that can be lost too
+  // No block is lost, and no cursor is beyond the last one, so there is nothing to set back.
   if (recovered.lossless && state.height <= height && state.erased_through <= height)
     return local.set_state(values);
   for (const auto& [key, present] : {std::pair(state_key::erased_through, state.erased_through),
                                      {state_key::height, state.height},
                                      {state_key::local_height, state.local_height.value_or(0)}})
     if (present > height) values[key] = std::to_string(height);
+  // The id of an event begins with the height of its block.
   if (number_in(state.position) > height)
     values[state_key::position] = id_after(session, height);
   if (state.height > height && !state.keeps_lost_rows)
     values[state_key::keeps_lost_rows] = "suspected";
+  // Empty texts remove these rows. So the tables are loaded again, and the mirrors claim no
+  // height until then.
   values[state_key::loaded_for] = values[state_key::claimed_height] = "";
   // R2.7: if the parts of a transaction were lost, no end will come for them.
   TALLYMESH_CHECK(
@@ -120,6 +125,8 @@ result<void> rewind(local_database& local, const client::session& session,
 
 constexpr std::size_t max_removed_rows = 20'000;
 
+/// Removes a bounded number of the rows that are older than `days`. The section `find` selects
+/// the number of the last of them, and the section `remove` deletes up to that.
 result<void> remove_old(local_database& local, std::uint64_t days, const char* table,
                         const char* find, const char* remove, sql_arguments arguments) {
   arguments.insert(arguments.end(), {{"table", local.sql().table(table)},
@@ -217,8 +224,9 @@ result<void> note_fingerprints(local_database& local, const plan& planned) {
 
 result<void> remove_old_entries(local_database& local, const plan& planned, std::uint64_t days,
                                 std::uint64_t settled_height) {
-
   TALLYMESH_TRY(const auto state, local.state());
+  // The applier knows our own changes by their entries, so these stay until it has passed their
+  // blocks. Without a table that receives, there is no such limit.
   const std::uint64_t applied = std::ranges::any_of(planned.tables, &table_binding::receives)
                                     ? state.local_height.value_or(0)
                                     : INT64_MAX;
@@ -227,6 +235,8 @@ result<void> remove_old_entries(local_database& local, const plan& planned, std:
   // discard builds their reversals from them.
   TALLYMESH_TRY(const bool has_parts, local.exists("has_split_transactions"));
   const auto removable = has_parts ? sql_fragment("is_split = 0") : "true";
+  // One call deletes only about `count` entries. `last` is the height at which these end, or 0
+  // if there are fewer.
   TALLYMESH_TRY(const auto last,
                 local.number("height_after_first_entries", {{"height", height},
                                                             {"removable", removable},

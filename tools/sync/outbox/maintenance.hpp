@@ -14,7 +14,8 @@ namespace tallymesh::tally::sync {
 inline constexpr std::int64_t max_clock_skew_ms = 60'000;
 
 /// After a recovery of the mesh, sends the entries again whose blocks may be lost. They keep
-/// their ids, so none is executed twice. Returns whether there was one.
+/// their ids, so none is executed twice. Returns the recovery, if there is one that this
+/// database had not dealt with.
 result<std::optional<api::recovery>> notice_recovery(local_database& local, chain_view& chain);
 using lost_operations = std::map<const table_binding*, std::string>;
 /// E6: the signs that the database was restored. For each table, an operation of this outbox

@@ -34,7 +34,7 @@ result<std::optional<end_mark>> split_transactions::next() {
   return std::optional<end_mark>();
 }
 
-/// A list for SQL.
+/// Their names, as a list for SQL. That cannot be empty, so it always has the empty name.
 sql_fragment split_transactions::keyless_tables() const {
   std::set<std::string> names{""};
   for (const auto& binding : plan_.tables)
@@ -133,6 +133,7 @@ result<void> split_transactions::finish(const end_mark& mark) {
                 local_.run(sql.fill("release_postponed_parts", arguments)));
   if (postponed > 0) return {};
   TALLYMESH_TRY(const auto count, local_.run(sql.fill("add_reversals", arguments)));
+  // The reversals are parts too, so the mark must now wait for the last of them.
   return count > 0 ? local_.execute("note_last_part", arguments)
                    : local_.execute("release_end_mark", arguments);
 }
