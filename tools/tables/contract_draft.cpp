@@ -34,6 +34,8 @@ struct number_profile {
 
   void add(const named_cell& cell) {
     if (!fits) return;
+    // A typed number always has a decimal point, whatever notation the texts of its column
+    // have.
     const bool has_comma = decimal_comma && cell.type != text::cell_type::number;
     const auto read = configs::read_value(
         {.as = configs::reading_as::number, .decimal_comma = has_comma}, cell.text);
@@ -44,6 +46,7 @@ struct number_profile {
     const auto point = std::min(digits.find('.'), digits.size());
     whole_digits = std::max(whole_digits, point);
     if (point < digits.size()) scale = std::max(scale, digits.size() - point - 1);
+    // A value such as 007 is a code, whose zeros a number would lose.
     const bool has_leading_zero = point > 1 && digits[0] == '0';
     fits = !has_leading_zero && whole_digits + scale <= max_digits;
   }
@@ -109,6 +112,7 @@ struct column_profile {
     times.add(cell);
     for (auto& each : numbers)
       each.add(cell);
+    // One value more than `max_choices` is kept, which shows that there are too many.
     if (choices.size() <= max_choices && !choices.contains(text)) choices.emplace(text);
     if (unique && !seen.insert(std::hash<std::string_view>()(text)).second) {
       unique = false;
@@ -141,6 +145,7 @@ std::string field_name(const std::string& column, const std::vector<column_profi
   auto out = field_name_for(column);
   if (out.empty()) out = "field_" + std::to_string(others.size() + 1);
   while (std::ranges::count(others, out, &column_profile::field) > 0)
+    // A name may have 64 characters, so it is shortened to leave room for the number.
     out = out.substr(0, 50) + "_" + std::to_string(others.size() + 1);
   return out;
 }
@@ -177,6 +182,7 @@ struct field_draft {
 /// Nothing unless the values are numbers or times.
 std::optional<field_draft> typed_field(const column_profile& profile) {
   const auto* number = profile.number();
+  // A column of digits alone is never taken for dates, although 20261105 could be one.
   if (number == nullptr && !profile.digits) {
     if (auto rule = profile.dates.best()) return field_draft{"date", std::move(*rule)};
     if (auto rule = profile.times.best()) return field_draft{"datetime", std::move(*rule)};
@@ -208,6 +214,7 @@ std::string lenient_type(const column_profile& profile, const std::string& draft
     type = "text" + limit;
   else if (is("bytes{"))
     type = "bytes" + limit;
+  // `draft_field` has made a column with blanks optional, unless its type was replaced above.
   const bool is_optional_already = type == drafted && profile.blank > 0;
   return is_key || is_optional_already ? type : "optional(" + type + ")";
 }
@@ -221,6 +228,7 @@ field_draft draft_field(const column_profile& profile, bool can_map,
     unsure.push_back(profile.field + ": the column is empty");
     out.type = "text{max=200}";
   } else if (profile.binary) {
+    // The cells have two hexadecimal digits for each byte.
     out.type = "bytes{max=" + std::to_string(limit_for(profile.max_length / 2)) + "}";
   } else if (profile.flags) {
     out.type = "bool";
@@ -277,6 +285,7 @@ result<bool> are_unique(const row_source& source, const column_profile& a,
   TALLYMESH_CHECK(sample_rows(source, SIZE_MAX, [&](const std::vector<named_cell>& row) {
     const auto x = std::ranges::find(row, a.name, &named_cell::column);
     const auto y = std::ranges::find(row, b.name, &named_cell::column);
+    // The quotes keep the pair ("ab", "c") apart from ("a", "bc").
     unique = unique && x != row.end() && y != row.end()
              && seen.insert(json_quoted(x->text) + y->text).second;
   }));

@@ -34,6 +34,7 @@ workbook_writer::sheet::sheet(workbook_writer& book, const std::string& name,
       last_column_(static_cast<lxw_col_t>(widths.size() - 1)) {
   for (lxw_col_t i = 0; i < widths.size(); ++i)
     book_.record_error(worksheet_set_column(raw_, i, i, widths[i], nullptr));
+  // Codes and long numbers are written as texts on purpose, so Excel must not flag them.
   worksheet_ignore_errors(raw_, LXW_IGNORE_NUMBER_STORED_AS_TEXT, "A1:XFD1048576");
 }
 
@@ -91,7 +92,7 @@ result<void> workbook_writer::write(const std::string& file, const char* tempora
   lxw_workbook_options options{};
   options.constant_memory = LXW_TRUE;
   options.tmpdir = const_cast<char*>(temporary_directory);
-  // The library would print an error of its own.
+  // If the library cannot create the file, it prints an error of its own. So we try that first.
   auto* const raw = std::ofstream(file) ? workbook_new_opt(file.c_str(), &options) : nullptr;
   if (raw == nullptr) return make_error(errc::storage, "cannot write " + file);
   workbook_writer book(raw);

@@ -202,6 +202,8 @@ cell time_cell(cell_type type, std::string_view text) {
             configs::in_quotes(text) + " is not a day of the years 1 to 9999"};
   if (type == cell_type::date && point == text.size() && parsed->civil.is_midnight())
     return {type, parsed->civil.date_text()};
+  // `parse_time` has not seen the fraction. We copy it with all its digits but the trailing
+  // zeros, in place of the ".000" that `text()` writes.
   auto fraction = text.substr(point);
   fraction = fraction.substr(0, fraction.find_last_not_of("0.") + 1);
   auto out = parsed->civil.text();

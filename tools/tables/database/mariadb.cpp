@@ -90,7 +90,8 @@ cell mariadb_cell(const MYSQL_FIELD& field, std::string_view raw) {
 class mariadb final : public connection {
 public:
   explicit mariadb(handle<MYSQL, mysql_close> session) : session_(std::move(session)) {}
-  /// Closing the statement would read all remaining rows.
+  /// The connection is closed first, because closing the statement before it would read all
+  /// remaining rows from the server.
   ~mariadb() override { session_.reset(); }
 
   result<std::vector<std::string>> query(const std::string& sql) override {
@@ -195,6 +196,7 @@ result<std::map<std::string, std::string>> mariadb_settings(std::string_view tex
     if (found == all.end()) return malformed;
     return &found->second;
   };
+  // A URL has one of these characters before any =. In the other form, a key and = come first.
   const bool is_url = text.find_first_of("/@?") < text.find('=');
   if (is_url) {
     const auto whole = "mysql://" + std::string(text);
@@ -433,6 +435,7 @@ result<std::unique_ptr<session>> open_mariadb(std::string_view settings,
   const auto announced = std::to_string(mysql_thread_id(link.get()));
   auto opened = std::make_unique<mariadb_writer>(std::move(link));
   bool is_direct = false; // a pooler announces a connection id of its own
+  // The handshake announces only the lower 32 bits of the id.
   TALLYMESH_CHECK(opened->execute(
       "select connection_id() % 4294967296 as id, @@max_allowed_packet as packet_bytes",
       [&](session::row row) {
@@ -441,6 +444,9 @@ result<std::unique_ptr<session>> open_mariadb(std::string_view settings,
         std::from_chars(limit.begin(), limit.end(), opened->max_statement_bytes);
       }));
   if (!is_direct) return pooled_connection();
+  // The first two modes give the standard quotes that session.hpp promises. With the strict
+  // mode, a value that does not fit is an error instead of being cut. NO_AUTO_VALUE_ON_ZERO
+  // stores a key of 0 as 0, where the server would take the next AUTO_INCREMENT value.
   TALLYMESH_CHECK(opened->execute(
       "set time_zone = '+00:00', sql_select_limit = 18446744073709551615, autocommit = 1,"
       " sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES,STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,"
@@ -467,6 +473,8 @@ sql_fragment with_backticks(const sql_fragment& statement) {
     return statement;
   std::string written;
   char open_quote = 0; // 0 outside of quotes
+  // Within a name in double quotes, a doubled quote becomes a single one, and a backtick is
+  // doubled. Texts in single quotes and names in backticks stay as they are.
   for (std::size_t i = 0; i < sql.size(); ++i) {
     const char c = sql[i];
     if (open_quote == '"' && sql.substr(i).starts_with("\"\"")) {

@@ -80,7 +80,7 @@ public:
     const bool has_inner_semicolon = sql.find(';') < sql.find_last_not_of("; \t\r\n");
     if (!begins_like_select(sql) || has_inner_semicolon) return not_a_select();
     statement_ = odbc_allocate<SQL_HANDLE_STMT>(session_.get());
-    // Not every database knows this statement.
+    // The result is ignored, because not every database knows this statement.
     SQLExecDirect(statement_.get(), odbc_text("set transaction read only"), SQL_NTS);
     SQLSMALLINT count = 0;
     if (!SQL_SUCCEEDED(SQLExecDirect(statement_.get(), odbc_text(sql.c_str()), SQL_NTS))
@@ -150,6 +150,7 @@ private:
   result<std::optional<std::string>> content_at(const column& described,
                                                 SQLSMALLINT c_type) const {
     std::array<char, 4096> part;
+    // The driver ends each part of a text with a NUL, which takes one byte of the buffer.
     const SQLLEN room = part.size() - (c_type == SQL_C_CHAR ? 1 : 0);
     for (std::string content;;) {
       SQLLEN left = 0;

@@ -13,7 +13,8 @@ namespace {
 
 using pg_result = handle<PGresult, PQclear>;
 
-/// lc_monetary stays as it is, because it says how many decimals a stored amount has.
+/// Prepares a read-only connection. The last statement returns the number of decimals of
+/// `money`. lc_monetary stays as it is, because it says how many decimals a stored amount has.
 constexpr auto pg_session = "set TimeZone = 'UTC'; set DateStyle = 'ISO, YMD';"
                             "set IntervalStyle = 'iso_8601'; set extra_float_digits = 3;"
                             "set bytea_output = 'hex'; begin read only;"
@@ -76,7 +77,8 @@ pg_kind pg_kind_of(std::string_view name, std::string_view category) {
   return category == "E" || category == "S" ? text : other;
 }
 
-/// In each locale, the digits of an amount are those of the stored integer.
+/// The server writes an amount as its locale does, such as ($1,234.50) for a negative one. But
+/// in each locale, the digits are those of the stored integer, so all else is dropped.
 cell pg_money(std::string_view text, std::size_t decimals) {
   std::string number;
   std::ranges::copy_if(text, std::back_inserter(number),
@@ -231,6 +233,8 @@ public:
                                 [&](const auto& sql) { return send_with_values(sql); })
         || PQpipelineSync(link_.get()) == 0)
       return failure(nullptr);
+    // The results of all statements must be read, also after an error. The last result is that
+    // of PQpipelineSync. `first_error` is true as long as it holds no error.
     result<void> first_error;
     for (std::size_t i = 0; i < statements.size(); ++i)
       if (const auto done = finish({}); !done && first_error) first_error = done.error();
@@ -373,6 +377,7 @@ private:
     std::vector<std::string> row;
     std::optional<error> failure;
     while (const pg_result answer{PQgetResult(link_.get())}) {
+      // A command that begins a stream has no last result, so the loop would not end by itself.
       if (PQresultStatus(answer.get()) == PGRES_COPY_BOTH) break;
       if (PQresultStatus(answer.get()) == PGRES_FATAL_ERROR)
         failure = pg_failure(link_.get(), answer.get());
@@ -389,7 +394,8 @@ private:
 
 result<handle<PGconn, PQfinish>> pg_link(std::string_view settings, const std::string& password,
                                          bool replicates = false) {
-  // libpq takes "host=db dbname=erp" as well as a URI.
+  // libpq takes "host=db dbname=erp" as well as a URI. A URI has no = before its ?, and perhaps
+  // neither of the two: then both positions are npos.
   const bool is_uri = settings.find('=') >= settings.find('?');
   const auto target = (is_uri ? "postgresql://" : "") + std::string(settings);
   const handle<PQconninfoOption, PQconninfoFree> options(
@@ -397,7 +403,8 @@ result<handle<PGconn, PQfinish>> pg_link(std::string_view settings, const std::s
   for (const auto* each = options.get(); each != nullptr && each->keyword != nullptr; ++each)
     if (std::string_view(each->keyword).ends_with("password") && each->val != nullptr)
       return password_in_target();
-  // Later entries override earlier ones, and `dbname` is expanded.
+  // Later entries override earlier ones, and `dbname` is expanded into the user's settings. So
+  // the user can change the three entries before it, but not those after it that have a value.
   const auto silence_ms = std::to_string(max_host_silence_ms);
   const char* const keys[] = {"connect_timeout",
                               "keepalives_idle",

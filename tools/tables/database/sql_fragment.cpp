@@ -17,6 +17,7 @@ sql_fragment sql_fragment::with_placeholders(
   sql_fragment replaced;
   std::string_view rest = encoded_;
   for (auto at = rest.find('\0'); at != rest.npos; at = rest.find('\0')) {
+    // At `at`, a value is written as NUL, 'b' or 't', its length, a colon and its content.
     const auto colon = rest.find(':', at);
     std::size_t length = 0;
     std::from_chars(&rest[at + 2], &rest[colon], length);
@@ -64,6 +65,8 @@ sql_fragment text_literal(std::string_view content) {
 }
 
 sql_fragment bare_identifier(std::string_view name) {
+  // Of the characters that are allowed, only the digits are not above '9'. A name must not
+  // begin with one.
   const bool is_plain =
       !name.empty() && name.front() > '9'
       && name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_") == name.npos;

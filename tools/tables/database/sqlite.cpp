@@ -13,6 +13,7 @@ public:
 
   result<std::vector<std::string>> query(const std::string& sql) override {
     const char* rest = sql.c_str();
+    // `prepare` advances `rest`, so the second call finds a further statement, if there is one.
     TALLYMESH_TRY(statement_, prepare(rest));
     TALLYMESH_TRY(const auto second, prepare(rest));
     std::vector<std::string> names;
@@ -158,6 +159,8 @@ result<std::unique_ptr<session>> open_sqlite(std::string_view settings) {
   sqlite3_db_config(file.get(), SQLITE_DBCONFIG_ENABLE_FKEY, 0, nullptr);
   std::unique_ptr<session> opened = std::make_unique<sqlite_session>(std::move(file));
   TALLYMESH_CHECK(opened->execute("pragma synchronous = full"));
+  // SQLite then overwrites deleted content, so that an erased value does not stay in free
+  // pages.
   TALLYMESH_CHECK(opened->execute("pragma secure_delete = on"));
   return opened;
 }

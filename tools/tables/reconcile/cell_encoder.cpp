@@ -7,6 +7,7 @@ namespace tallymesh::tally {
 cell_encoder::cell_encoder(const contracts::table& table, const row_reader& reader)
     : table_(table), is_mapped_(!reader.has_blank_cells()), rules_(reader.rules()),
       converted_(rules_.size()) {
+  // The fields of a table and those of a given row must both be sorted by name.
   std::ranges::sort(rules_, {}, [](const bound_rule& x) { return x.rule.field; });
   for (const auto& each : rules_) {
     const auto& field = *table.find_field(each.rule.field);
@@ -15,6 +16,7 @@ cell_encoder::cell_encoder(const contracts::table& table, const row_reader& read
   }
 }
 
+/// Sets `given_[field]` from its cell. False if the row must go by way of JSON.
 bool cell_encoder::read(std::size_t field, const text::text_row& row) {
   const auto& declared = part_.fields[field];
   const auto column = rules_[field].column;
@@ -25,6 +27,8 @@ bool cell_encoder::read(std::size_t field, const text::text_row& row) {
   if (!is_mapped_ && row.type(column) == text::cell_type::untyped) { // needs no copy
     cell = row.cells[column];
     if (cell.empty()) return true;
+    // `read_cell` refuses a rounded number and #UNREADABLE, and removes #TEXT: and the
+    // apostrophe before a formula. Cells that could be any of these are left to it.
     if (configs::is_rounded_number(cell) || cell[0] == '#' || cell[0] == '\'') return false;
   } else {
     auto read = read_cell(rules_[field], declared.kind, row);

@@ -113,6 +113,7 @@ private:
 
   /// Learns the notations of the columns, and keeps the rows that differ.
   result<void> read_local() {
+    // An empty entry marks each line that is to be kept.
     for (const auto& each : outcome_.differences)
       if (each.type == row_difference::kind::different) local_records_[each.line];
     for (;;) {
@@ -130,6 +131,7 @@ private:
       if (record != local_records_.end()) record->second.object = reader_.read(row).object;
       for (std::size_t i = 0; i < cells.size(); ++i) {
         const bool is_null = row.type(i) == cell_type::null;
+        // A query tells the type of a column only through its values.
         if (reader_.is_query() && !is_null && !text::is_unreadable(row.type(i)))
           types_[i] = row.type(i);
         if (record != local_records_.end())
@@ -141,6 +143,8 @@ private:
   result<std::string> written(const used_column& column, const value& content) const {
     const auto type = types_[column.number];
     if (is_text_cell(type)) return column.form.write(content.to_text());
+    // This is a typed column of a database, so it takes the plain form of the value, whatever
+    // notation the mapping has for texts.
     if (type == cell_type::datetime) return content.to_text();
     if (const auto* flag = content.as<bool>();
         flag && type == cell_type::number && !column.form.rule().values)
@@ -149,6 +153,8 @@ private:
     plain.order = day_order::ymd;
     plain.decimal_comma = false;
     auto text = column_form(plain).write(content.to_text());
+    // `column_form` falls back to UTC for a local time that occurs twice, when clocks are put
+    // back. A column without a time zone cannot hold that.
     if (text && type == cell_type::local_datetime && text->ends_with('Z'))
       return make_error(errc::bad_config, "its local time occurs twice");
     return text;
@@ -168,7 +174,8 @@ private:
     return check(cells, corrected, key);
   }
 
-  /// A database would store the hexadecimal digits of bytes as they are.
+  /// Cells have bytes as hexadecimal digits, which a database would load as that text.
+  /// PostgreSQL reads them as bytes after \x; for the others we write no file.
   result<void> adapt_to_database(local_cells& cells) const {
     for (std::size_t i = 0; reader_.is_query() && i < cells.size(); ++i) {
       if (types_[i] != cell_type::bytes || !cells[i]) continue;
@@ -228,6 +235,7 @@ private:
 
   void begin() {
     if (form_.is_marked) out_.text = "\xEF\xBB\xBF";
+    // csv_reader recognises only these separators by itself. Any other must be declared.
     if (std::string_view(",;\t|^~\x01\x1F").find(form_.separator) == std::string_view::npos)
       out_.text += "sep=" + std::string(1, form_.separator) + form_.line_end;
     add({reader_.columns().begin(), reader_.columns().end()});
@@ -259,6 +267,7 @@ private:
 result<corrections> json_corrections(const reconcile_result& outcome,
                                      const contracts::table& table, row_reader reader) {
   std::map<std::size_t, json::object> local_objects;
+  // An empty entry marks each line that is to be kept.
   for (const auto& each : outcome.differences)
     if (each.type == row_difference::kind::different) local_objects[each.line];
   for (;;) {
@@ -295,6 +304,8 @@ result<corrections> json_corrections(const reconcile_result& outcome,
 
 result<corrections> corrections_of(const reconcile_result& outcome, const row_source& original,
                                    const contracts::table& table) {
+  // A row whose key cannot be read may be one of those that seem to be only on the chain.
+  // Adding that one would give the user the row twice.
   for (const auto& row : outcome.differences)
     if (row.type == row_difference::kind::unreadable && row.encoded_key.empty()
         && row.fault.code != unclear_footer

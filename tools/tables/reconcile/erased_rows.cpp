@@ -31,6 +31,7 @@ result<void> erased_rows::refuse_if_erased(client::connection& client, input_row
   std::vector<std::string> parts;
   for (const auto number : table_->key)
     parts.push_back(find(fields, table_->fields[number].name)->to_text());
+  // Keys may be reused. If the table has this key again, the row is a change of the new one.
   TALLYMESH_TRY(const auto newer, find_fields(client, table_->full_name, parts));
   if (!newer)
     row.problem = "this row was erased " + order->second

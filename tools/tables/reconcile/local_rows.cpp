@@ -15,6 +15,7 @@ local_rows::local_rows(const contracts::table& table, const comparison::terms& t
   random_bytes(secret_);
 }
 
+/// The chain stores no entry for a missing value, so nulls must not count in the fingerprint.
 static bytes encode_present(value_map row) {
   std::erase_if(row, [](const auto& each) { return each.second.is_null(); });
   return encode(row);
@@ -35,6 +36,7 @@ void local_rows::add(std::size_t line, bytes_view key, bytes_view row) {
   std::array<std::uint8_t, 8> hashed;
   crypto_shorthash(hashed.data(), key.data(), key.size(), secret_.data());
   std::copy_n(hashed.data(), sizeof entry.key, reinterpret_cast<std::uint8_t*>(&entry.key));
+  // A row that --where does not select has no fingerprint, and is left out.
   if (const auto fingerprint = hash_(row)) {
     entry.row = *fingerprint;
     rows_.push_back(entry);
@@ -46,6 +48,8 @@ void local_rows::finish() {
   std::sort(rows_.begin(), rows_.end(), [](const local_row& a, const local_row& b) {
     return std::tie(a.key, a.line) < std::tie(b.key, b.line);
   });
+  // Rows with one key are now together, by line. `unique` keeps the first, and passes each of
+  // the others as `b`.
   const auto end = std::unique(rows_.begin(), rows_.end(), [&](const auto& a, const auto& b) {
     if (a.key == b.key) repeated_.push_back(b.line);
     return a.key == b.key;

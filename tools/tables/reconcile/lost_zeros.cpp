@@ -36,6 +36,7 @@ lost_zeros::lost_zeros(client::connection& client, const std::string& table) : t
 }
 
 void lost_zeros::observe(const row_reader& rows, const input_row& row) {
+  // The columns are known only from the reader, which first comes with this call.
   if (!is_bound_) {
     is_bound_ = true;
     for (const auto& each : rows.rules())
@@ -44,6 +45,7 @@ void lost_zeros::observe(const row_reader& rows, const input_row& row) {
           key_code.column = each.column;
   }
   for (const auto& key_code : codes_) {
+    // `column` is still SIZE_MAX if the field is not read directly from a column.
     if (key_code.column >= rows.cells().cells.size()) continue;
     const auto text = rows.cells().cells[key_code.column];
     if (text.size() >= key_code.digits || !configs::is_digits(text)) continue;

@@ -28,7 +28,9 @@ std::string rows_text(std::size_t count) {
   return grouped(count) + (count == 1 ? " row" : " rows");
 }
 
-/// The other node that has made the row differ; empty if there is none.
+/// The other node that has made the row differ; empty if there is none. It is the node of the
+/// change that has made the local row outdated, or else that of the last change. An author is
+/// written as ACCOUNT@NODE.
 std::string node_that_changed(const row_difference& row, const std::string& home) {
   for (const auto* change : {&row.outdated_since, &row.last}) {
     const auto node =
@@ -189,6 +191,7 @@ result<std::size_t> attach_values(const gateway& own_node, const std::string& ta
       else if (encrypted.insert(field->name).second)
         std::cerr << "not attached, because they are encrypted: the values of " << field->name
                   << '\n';
+    // A row with nothing but its key has nothing to attach, so no value of it is left out.
     complete += fields.empty();
     if (values.empty()) continue;
     if (json::serialize(values).size() > max_values_bytes) {

@@ -139,7 +139,8 @@ private:
     return {};
   }
 
-  /// `is_complete`: the row has no values besides these.
+  /// `is_complete`: the row has no values besides these. Otherwise a value that is not there
+  /// may be one that could not be read, so its condition counts as met.
   bool matches_where(const value_map& row, bool is_complete = true) const {
     return std::all_of(where_.begin(), where_.end(), [&](const auto& each) {
       const auto* content = find(row, each.first);
@@ -152,6 +153,8 @@ private:
     std::set<std::string> names;
     for (const auto& each : reader.rules())
       names.insert(each.rule.field);
+    // JSON has no header, and each object can have other members. So the whole file is read for
+    // their names, and then opened again.
     while (!reader.has_columns()) {
       TALLYMESH_TRY(const auto row, reader.next());
       if (!row) break;
@@ -250,6 +253,8 @@ private:
       const auto fits =
           contracts::read_fields(*table_, json::serialize(json::object{{name, input}}),
                                  /*blank_is_missing=*/false, one);
+      // `problem` is about the whole row. The field that fails with the same message is its
+      // cause.
       if (!fits && field != nullptr && fits.error().context == problem)
         fault = {field->kind == contracts::field_kind::one_of ? "unknown_choice"
                                                               : "does_not_fit",
@@ -275,6 +280,7 @@ private:
   /// Both sides read their rows at the same time.
   result<void> compare_rows(row_reader& reader, comparison::terms terms) {
     const auto question = first_question(std::move(terms), request_.height);
+    // A connection is for one thread, and `check_sample` uses `client_` at the same time.
     client::connection node(client_.target());
     std::atomic<std::uint64_t> node_rows = 0;
     const auto remote = table_of(node, node_rows);
@@ -289,6 +295,8 @@ private:
       return find_difference(local, remote, question, std::move(answer));
     });
     TALLYMESH_TRY(const auto unmatched, await_node(std::move(search), node_rows));
+    // The sums are a stronger check than the search, so we never report "equal" against them.
+    // Repeated rows explain a difference too: they are in our sums, but not in the search.
     if (!same_sums && unmatched.only_local.empty() && unmatched.only_chain.empty()
         && local.repeated().empty())
       return make_error(errc::conflict, "the sums differ, but no row does; compare again");
@@ -411,6 +419,8 @@ private:
     // The fast path: it encodes a usual row from its cells, adds it, and returns false. All
     // other rows, and those of the sample, go by way of JSON.
     const auto needs_json = [&](std::size_t line) {
+      // `count` does not include this row yet, so the sample is checked only if a row follows
+      // it.
       if (count == sampled_rows) checking = check_sample(std::exchange(sample, {}));
       ++count;
       if (count % 1024 == 0) bar.update(count);
@@ -492,6 +502,7 @@ private:
     const auto is_in = [](const std::vector<std::size_t>& lines, std::size_t line) {
       return std::binary_search(lines.begin(), lines.end(), line);
     };
+    // So far, the only differences are the unreadable rows. They are paired last, below.
     auto unreadable = std::exchange(out_.differences, {});
     const auto compare = [&](std::size_t line, const value_map& row) {
       row_difference difference;
@@ -501,6 +512,8 @@ private:
       const auto key = contracts::key_of(*table_, row);
       const auto fingerprint = local.hash(row);
       if (!key || !fingerprint) return;
+      // `only_yours` is provisional: it means that the chain has no equal row. If the chain has
+      // the key, `compare_row` makes it `different`, or finds the rows equal after all.
       if (difference.type == kind::only_yours) seen.push_back(*fingerprint);
       const auto at = chain.find(*key);
       if (difference.type == kind::only_yours && at == chain.end()
@@ -523,6 +536,7 @@ private:
           },
           compare, [](const input_row&, const std::string&) {}));
     }
+    // The rows that we have just read must have the fingerprints that their lines had at first.
     std::ranges::sort(seen);
     if (local.lines_of(seen) != unmatched.only_local
         || out_.count(kind::repeated) != repeated.size())
@@ -530,6 +544,8 @@ private:
                         request_.source.name()
                             + ": the rows or their order changed during the comparison; use "
                               "ORDER BY in a query, or compare an export");
+    // An unreadable row stays a difference, unless its key has retired, or its only fault was a
+    // number that does not fit, and `compare_row` finds it equal within the tolerance.
     for (auto& difference : unreadable) {
       const auto stored = chain.extract(difference.encoded_key);
       const auto yours = local_rows_.find(difference.line);
@@ -566,6 +582,8 @@ private:
       }
       TALLYMESH_CHECK(explain(difference));
       difference.is_explained = true;
+      // A row without any history may also be one that the account cannot see. That is ruled
+      // out only if the account may read all rows with the owners that the key names.
       difference.may_be_hidden = difference.type == kind::only_yours && !difference.last
                                  && !may_read(*table_, hidden_.reader.actor(),
                                               owners_in(*table_, difference.encoded_key));

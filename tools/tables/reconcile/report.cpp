@@ -55,6 +55,7 @@ std::string cause_text(const row_difference& difference) {
     cause_text += (cause_text.empty() ? "" : "; ") + field.field + ": "
                   + std::string(to_string(field.why));
   if (!cause_text.empty()) return cause_text;
+  // Only `name_lost_zeros` gives such a row a `problem`.
   const bool lost_zeros = difference.type == kind::only_yours && !difference.problem.empty();
   return std::string(title_of(difference.type))
          + (lost_zeros ? ", probably without leading zeros" : "");

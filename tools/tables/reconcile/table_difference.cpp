@@ -34,6 +34,9 @@ result<void> read_all(local_rows& local, const remote_table& table, table_differ
   return {};
 }
 
+/// Turns the fingerprints that only one side has into local lines and rows of the chain. The
+/// node is asked for no more symbols, but for its rows, by the first 64 bits of their
+/// fingerprints.
 result<void> read_differing(local_rows& local, const remote_table& table,
                             comparison::question question,
                             const std::vector<comparison::set_difference::member>& differing,
@@ -98,6 +101,7 @@ result<comparison::answer> ask_about_all(const remote_table& table,
     TALLYMESH_TRY(auto part, table.ask(question));
     if (part.symbols.size() != question.count)
       return make_error(errc::malformed, "the node sent a wrong number of symbols");
+    // The later parts must be read at the height of the first, even if the question named none.
     all.height = question.height = part.height;
     all.all.add(part.all);
     for (std::size_t i = 0; i < part.symbols.size(); ++i)
@@ -118,11 +122,15 @@ result<table_difference> find_difference(local_rows& local, const remote_table& 
   table_difference out{first.height, first.all.rows, {}, {}};
   if (first.all == local.all()) return out;
   question.height = first.height;
+  // If one side has N rows more, at least N rows differ. If that side is ours, the unsigned
+  // difference wraps around, and the cast makes it negative.
   const auto surplus_rows = static_cast<std::int64_t>(first.all.rows - local.size());
   if (static_cast<std::size_t>(std::abs(surplus_rows)) > max_differences) {
     TALLYMESH_CHECK(read_fingerprints(local, table, question, out));
     return out;
   }
+  // About 1.4 symbols for each difference are needed. The rest is a margin, because the number
+  // of differences is only an estimate.
   constexpr double symbols_per_difference = 1.7;
   comparison::set_difference difference;
   auto local_symbols = local.symbols(question.first, question.count);
@@ -137,6 +145,7 @@ result<table_difference> find_difference(local_rows& local, const remote_table& 
       return out;
     }
     question.count = static_cast<std::uint32_t>(total) - question.first;
+    // Both sides compute their symbols at the same time.
     auto asked = std::async(std::launch::async, [&] { return ask_about_all(table, question); });
     local_symbols = local.symbols(question.first, question.count);
     TALLYMESH_TRY(answer, asked.get());

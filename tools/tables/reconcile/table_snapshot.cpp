@@ -37,6 +37,7 @@ result<std::string> floor_at(client::connection& client, const contracts::table&
 static result<std::optional<api::earlier_form>>
 form_at(client::connection& client, const std::string& table, block_height height) {
   TALLYMESH_TRY(auto page, client.row_page(table, {{"limit", 1}, {"at", height}}));
+  // Only the form of the page is needed. It has none if the present version describes its rows.
   if (!page.form || !page.form->mixed.value_or(false)) return std::move(page.form);
   return make_error(errc::conflict,
                     "at height " + std::to_string(height) + ", the rows of " + table
@@ -116,6 +117,8 @@ result<hidden_parts> hidden_parts_of(client::connection& client,
   out.reader = client::principal_of(session);
   const auto reader = out.reader.actor();
   const auto reader_rows = own_rows_of(table, table.readers, reader);
+  // An encrypted field is treated like a hidden one. It has no readers at all if the account
+  // may not decrypt.
   auto limits = table.hidden;
   for (const auto& each : table.encrypted)
     limits.emplace_back(each.number, out.reader.may_decrypt(table)
@@ -128,6 +131,10 @@ result<hidden_parts> hidden_parts_of(client::connection& client,
       return covered(list, reader, row);
     };
     const bool is_in_own = covers_author(readers, reader);
+    // The account may not read the field in every row. If it may read it in none, the field is
+    // always hidden. Otherwise it is partly hidden only if the account sees rows in which it
+    // may not read the field: all rows, some of its `party_in` rows, or those that it has
+    // created.
     if (!is_in_own && !covered_in_part(readers, reader))
       in_all.insert(table.fields[number].name);
     else if (may_read(table, reader) || !std::ranges::all_of(reader_rows, is_visible)

@@ -29,6 +29,7 @@ std::optional<number_bounds> bounds_of(std::string_view text) {
     units = units * 10 + (digit - '0');
   for (std::size_t i = 0; i < decimals; ++i)
     units = units * 10 + (i < fraction.size() ? fraction[i] - '0' : 0);
+  // Further decimals are not dropped: they put the number between two neighbouring units.
   const int rest = fraction.find_first_not_of('0', decimals) == fraction.npos ? 0 : 1;
   return is_negative ? number_bounds{-units - rest, -units}
                      : number_bounds{units, units + rest};

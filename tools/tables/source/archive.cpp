@@ -29,6 +29,7 @@ error damaged_archive(const std::string& why) {
 }
 
 result<void> unpack_gzip(const text::byte_source& file, const unpacked_sink& write) {
+  // Adding 16 tells zlib to expect the header and the trailer of gzip.
   constexpr int gzip_window = 16 + MAX_WBITS;
   z_stream stream{};
   TALLYMESH_INVARIANT(inflateInit2(&stream, gzip_window) == Z_OK);
@@ -87,7 +88,9 @@ result<std::optional<std::string>> unpack_zip(const std::string& path,
   }
 }
 
-/// The kernel ends a process that exceeds its limit for files, which a job of the console has.
+/// How many bytes the archive may hold. A job of the console also has a limit on the size of
+/// its files. With that limit included, the user learns that the archive is too large, instead
+/// of seeing a failed write.
 std::uint64_t unpacked_limit_of(const std::string& path) {
   std::error_code failed;
   const auto packed_bytes = std::filesystem::file_size(path, failed);
@@ -141,6 +144,7 @@ result<std::optional<std::string>> unpack(const std::string& path, const unpacke
 }
 
 result<plain_file> plain_file_of(const std::string& file) {
+  // A command opens its file several times, but an archive is unpacked only once.
   static std::map<std::string, plain_file> unpacked;
   if (const auto found = unpacked.find(file); found != unpacked.end()) return found->second;
   TALLYMESH_TRY(auto path, text::seekable_path(file));
@@ -160,6 +164,8 @@ result<plain_file> plain_file_of(const std::string& file) {
     name = std::filesystem::path(**packed_name).filename();
   else if (boost::iends_with(file, ".gz"))
     name = name.stem();
+  // The copy has no name. So its descriptor stays open until the process ends, and the path
+  // refers to that.
   unpacked[file] = {"/proc/self/fd/" + std::to_string(copy.release()), name};
   return unpacked[file];
 }

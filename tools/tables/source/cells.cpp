@@ -50,11 +50,14 @@ result<std::string> read_number_cell(const field_rule& rule, std::optional<field
   const auto cleaned = rule.residue_after ? without_residue(stored, *rule.residue_after) : "";
   std::string_view number = rule.residue_after ? cleaned : stored;
   if (target == field_kind::bytes) return cell_fault("is a number, but the field has bytes");
+  // Integers and booleans need a whole number, which a database can write as 12.00. A rule with
+  // `decimals` also takes only whole numbers: it reads 1250 as 12.50.
   if (target == field_kind::int64 || target == field_kind::boolean || rule.decimals > 0)
     number = without_zero_fraction(number);
   // MySQL and SQLite have no other booleans.
   if (target == field_kind::boolean && (number == "0" || number == "1"))
     return number == "1" ? "true" : "false";
+  // A typed number always has a decimal point, so the rule's decimal comma must not apply.
   if (!rule.decimal_comma) return configs::read_value(rule, number);
   return configs::read_value({.as = rule.as, .decimals = rule.decimals}, number);
 }
@@ -80,6 +83,8 @@ result<std::string> read_present_cell(const field_rule& rule, std::optional<fiel
   if (type == cell_type::untyped && text == unreadable_mark)
     return cell_fault("the original cell could not be read; enter its value");
   if (rule.values) return configs::read_value(rule, text);
+  // `automatic` refuses texts such as 1.10101E+17, which a spreadsheet has rounded. A text of a
+  // database has not been through one, so it is taken as it is.
   if (type == cell_type::text
       && rule.as == reading_as::automatic) // no spreadsheet has rounded it
     return configs::read_value({.as = reading_as::text, .trim = rule.trim}, text);
@@ -116,6 +121,8 @@ result<std::optional<std::string>> read_cell(const configs::bound_rule& bound,
       TALLYMESH_TRY(exact, configs::read_value(rule, *exact));
       return exact;
     }
+  // A database has NULL for a missing value, so its blank text is usually a value. It counts as
+  // blank only if the mapping says so, or if a number or a time is expected.
   const bool checks_blank_text = rule.blank == blank_as::missing || !reads_text(rule.as);
   const bool can_be_blank = (type == cell_type::untyped && !is_constant)
                             || (type == cell_type::text && checks_blank_text);
@@ -126,12 +133,14 @@ result<std::optional<std::string>> read_cell(const configs::bound_rule& bound,
 }
 
 void drop_residues(configs::field_rule& rule, const contracts::field& target) {
+  // With `decimals`, the cell holds a whole number of small units, such as cents.
   if (target.is_exact_number()) rule.residue_after = rule.decimals > 0 ? 0 : target.scale;
 }
 
 std::vector<std::string> untyped_cells(const std::vector<configs::bound_rule>& rules,
                                        const text::text_row& row) {
   std::vector<std::string> cells(row.cells.begin(), row.cells.end());
+  // The row has no types if it comes from a text file.
   if (row.types.size() != cells.size()) return cells;
   for (std::size_t i = 0; i < cells.size(); ++i)
     if (text::is_unreadable(row.types[i])) cells[i] = unreadable_mark;
@@ -140,6 +149,7 @@ std::vector<std::string> untyped_cells(const std::vector<configs::bound_rule>& r
     const std::string text(row.cells[column]);
     if (row.types[column] == cell_type::number && rule.decimal_comma)
       std::ranges::replace(cells[column], '.', ',');
+    // A typed time begins with YYYY-MM-DD, but as a text it is read in the order of the rule.
     if (!is_time_type(row.types[column]) || rule.order == configs::day_order::ymd) continue;
     const auto month = text.substr(5, 2), day = text.substr(8, 2);
     cells[column] =

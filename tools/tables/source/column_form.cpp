@@ -25,6 +25,8 @@ void column_form::learn(std::string_view text) {
     else
       parts.back().after += c;
   }
+  // The first example gives the separators. Later ones can only show that a number is not
+  // padded: 2026/11/15 leaves that open, and 2026/11/5 settles it.
   if (time_.empty()) time_ = parts;
   if (time_.size() != parts.size()) return;
   for (std::size_t i = 0; i < parts.size(); ++i)
@@ -42,6 +44,7 @@ result<std::string> column_form::write(std::string_view value) const {
   in_utc.back().after = "Z";
   for (const auto& form : {time_, usual_time(), in_utc})
     if (auto converted = time(value, form)) return std::move(*converted);
+  // No form fits. The caller reads each row back, so a wrong text does not go unnoticed.
   return text;
 }
 
@@ -76,10 +79,13 @@ std::string column_form::number(std::string_view value) const {
 std::string column_form::in_units(std::string value) const {
   const auto point = std::min(value.find('.'), value.size());
   auto fraction = value.substr(std::min(point + 1, value.size()));
+  // A value with more decimals has no such form. It stays as it is, and the rule will refuse it
+  // when it is read back.
   if (fraction.find_first_not_of('0', rule_.decimals) != fraction.npos) return value;
   fraction.resize(rule_.decimals, '0');
   auto digits = value.substr(0, point) + fraction;
   const std::size_t first = digits.starts_with('-') ? 1 : 0;
+  // Leading zeros are removed, but one digit stays.
   const auto zeros = digits.find_first_not_of('0', first);
   return digits.erase(first, std::min(zeros, digits.size() - 1) - first);
 }

@@ -23,7 +23,8 @@ public:
   const field_rule& rule() const { return rule_; }
 
 private:
-  /// Such as "2026/11/5": the digits of each number at least, and what follows it.
+  /// One number in a time such as "2026/11/5": its least number of digits, and the text that
+  /// follows it.
   struct time_part {
     std::size_t width = 0;
     std::string after;

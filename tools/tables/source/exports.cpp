@@ -29,6 +29,8 @@ configs::translation names_by_label(const contracts::label_map& labels,
       out.emplace(label, name);
     }
   }
+  // People write labels with other case and spacing, so two are the same if their plain names
+  // are.
   std::erase_if(out,
                 [&](const auto& each) { return meanings[plain_name(each.first)].size() > 1; });
   return out;
@@ -49,6 +51,9 @@ std::vector<std::size_t> key_columns_among(const std::vector<std::string>& names
 std::optional<std::string> unmarked_text(std::string_view content) {
   if (content.starts_with('\'')) {
     const auto rest = content.substr(1);
+    // An export puts an apostrophe only before a text that a spreadsheet would run as a
+    // formula. The two cells differ exactly for such a text. Any other apostrophe belongs to
+    // the value.
     if (cli::spreadsheet_cell(rest) == cli::csv_cell(cli::printable_lines(rest)))
       return std::nullopt;
     return std::string(rest);
@@ -84,6 +89,7 @@ export_marker::export_marker(const contracts::table& table,
   }
 }
 
+/// Whether a reader would refuse this text without the mark, or read another value from it.
 bool export_marker::is_misread(const contracts::field& field,
                                const std::string& content) const {
   if (content.empty())
@@ -127,8 +133,12 @@ void export_marker::mark(std::vector<std::optional<std::string>>& cells, bool is
     if (at < cells.size() && !row.cells[at].starts_with(text_mark))
       row.cells[at] = cells[at].emplace(with_text_mark(row.cells[at]));
   };
+  // Once a label is marked, another cell can become the label. So this repeats, at most once
+  // for each cell.
   for (std::size_t i = 0; i < cells.size() && !footers_.is_record(row); ++i)
     mark_cell(footer_finder::label_cell(row));
+  // A reader refuses a row with the sums of those above if it is among the last rows and no
+  // record follows it. A row with a mark counts as a record, so it is enough to mark the last.
   if (footers_.has_totals(row)) footer_rows_left_ = footer_finder::max_undeclared_rows;
   if (is_last && footer_rows_left_ > 0) {
     std::size_t at = 0; // a text, if there is one, so that a spreadsheet can still add numbers

@@ -27,6 +27,7 @@ constexpr std::string_view note_starts[] = {
     "打印",       "导出",       "製表",      "審核", "preparedby", "reviewedby", "reviewer",
     "approvedby", "checkedby",  "signature", "note"};
 
+/// What may follow one of `note_starts` within the same word, as in 审核人 or "notes".
 constexpr std::string_view note_ends[] = {"",     "人",   "者", "单位", "部门",
                                           "时间", "日期", "意", "释",   "s"};
 
@@ -50,6 +51,8 @@ struct row_label {
   bool is_signature = false; ///< "审核人", "Reviewed by"
 };
 
+/// The label is what the cell has before a colon or a parenthesis. Case and spaces do not
+/// matter, so "Grand Total" and "合 计" are exact.
 row_label label_in(std::string_view content) {
   constexpr std::size_t max_label_bytes = 60;
   const auto colon = std::min(content.find(':'), content.find("："));
@@ -76,6 +79,8 @@ row_label label_in(std::string_view content) {
                  || std::ranges::any_of(english_totals, [&](std::string_view each) {
                       return first_word == each || lower.substr(lower.rfind(' ') + 1) == each;
                     });
+  // A label with further words, such as 浙江小计, may be about one group only. So it counts as
+  // a subtotal too.
   out.is_subtotal = !out.is_exact || word.starts_with("小") || word.starts_with("sub");
   out.is_note = has_name || is_note_word(word);
   return out;
@@ -224,6 +229,8 @@ std::optional<footer_finder::billionths> footer_finder::number_at(const text::te
   const auto point = std::min(number.find('.'), number.size());
   if (point > max_whole_digits) return std::nullopt;
   billionths out = 0;
+  // This reads the digits before the point and nine after it. Missing decimals are zeros, and
+  // further ones are cut off.
   for (std::size_t i = 0; i <= point + decimals; ++i)
     if (i != point) out = out * 10 + (i < number.size() ? number[i] - '0' : 0);
   return is_negative ? -out : out;
@@ -257,12 +264,15 @@ footer_finder::billionths footer_finder::margin_of(billionths stated) {
   return stated % (billion / 100) == 0 ? billion / 200 : 1000;
 }
 
-/// The mean of its column, or a weighted one: the quotient of two other cells, also in percent.
+/// Whether `stated` is the mean of its column, or a weighted one: the quotient of two other
+/// cells of the row, also in percent.
 bool footer_finder::is_average(const text::text_row& row, std::size_t at,
                                billionths stated) const {
   constexpr std::size_t max_operands = 32; // each pair of them is tried
   const auto& above = sums_[at];
   if (stated < above.least || stated > above.most) return false;
+  // An average is usually rounded. So it may be off by half a unit of its last decimal, or by
+  // 0.5 if it is a whole number.
   std::int64_t last_digit = billion;
   while (stated % last_digit != 0)
     last_digit /= 10;
@@ -288,8 +298,9 @@ bool footer_finder::is_average(const text::text_row& row, std::size_t at,
   return false;
 }
 
-/// A subtotal covers the rows since the header or any earlier total. Another total does not
-/// begin at a subtotal.
+/// Checks the numbers of a row from `first_cell` on. There is no problem if at least one of
+/// them agrees with the rows above, and none that must be a sum differs. A subtotal covers the
+/// rows since the header or any earlier total. Another total does not begin at a subtotal.
 footer_finder::total_check footer_finder::check_total(const text::text_row& row,
                                                       std::size_t first_cell,
                                                       bool is_subtotal) const {
@@ -303,12 +314,15 @@ footer_finder::total_check footer_finder::check_total(const text::text_row& row,
     const auto& above = sums_[i];
     const auto margin = margin_of(*stated);
     const auto& starts = is_subtotal ? above.starts : above.table_starts;
+    // The number is a sum if the running sum was lower by this amount at one of the starts.
     const auto start = starts.lower_bound(above.sum - *stated - margin);
     const bool is_count =
         *stated == 0 ? record_starts_.contains(records_) : is_row_count(*stated);
     const bool is_sum = start != starts.end() && *start < above.sum - *stated + margin;
     // Zero is also the sum of no rows, so it proves nothing.
     if (is_sum && *stated == 0 && above.sum != 0) continue;
+    // A column with numbers must state their sum. Below a column of texts, the number of rows
+    // is the only thing that can agree.
     const bool is_positive_count = is_count && *stated > 0;
     if (above.numbers > 0 ? is_sum : is_positive_count) {
       ++out.agreeing;
@@ -444,8 +458,8 @@ bool footer_finder::is_row_count(billionths stated) const {
          && record_starts_.contains(records_ - stated / billion);
 }
 
-/// How many numbers above add up to this one; 0 if it is not their sum. If others cancel each
-/// other, it only repeats one number.
+/// If `stated` equals the smallest or the largest number of the column, the others cancel each
+/// other. It then only repeats one number, so the result is 1.
 std::size_t footer_finder::addends_of(const column_sum& above, billionths stated) {
   if (stated == 0) return 0;
   for (const auto& start : {above.before_group, above.before_table, partial_sum()}) {
@@ -464,6 +478,7 @@ bool footer_finder::is_any_sum(billionths stated) const {
 /// Whether the cell has the number of rows, also within a text, or the sum of any column.
 bool footer_finder::names_total(const text::text_row& row, std::size_t at) const {
   if (const auto stated = number_at(row, at))
+    // Below a single record, a 1 in the first column does not count as the number of rows.
     return (is_row_count(*stated) && (records_ > 1 || at > 0)) || is_any_sum(*stated);
   const auto count = count_in_text(row.cells[at]);
   return count && is_row_count(billionths(*count) * billion);
@@ -482,6 +497,7 @@ bool footer_finder::has_totals(const text::text_row& row) const {
     const auto& above = sums_[i];
     if (above.numbers == 0 || std::ranges::count(key_columns_, i) > 0) continue;
     const auto stated = number_at(row, i);
+    // A running number in the first column can equal the sum by chance: 1, 2, 3.
     const bool is_running_number = stated && i == 0 && *stated == above.most + billion;
     if (!stated || is_running_number || (*stated == 0 && above.sum == 0)) continue;
     if (const auto count = addends_of(above, *stated); count > 0) {
@@ -496,6 +512,9 @@ bool footer_finder::has_totals(const text::text_row& row) const {
       has_other_number = true;
     }
   }
+  // The evidence is weighed from strong to weak. A sum of several numbers is enough if the
+  // label is unusual or the sum is unlikely to be chance. Anything less needs a row without the
+  // usual texts of a record, and with a cell of an unusual form.
   if ((addends < 2 && !is_label_unusual) || has_text_mark(row)) return false;
   if (addends >= 2 && (is_label_unusual || is_telling)) return true;
   if (has_usual_text(row)) return false;
@@ -594,9 +613,12 @@ footer_finder::role footer_finder::take(text::text_row& row, row_place at) {
     add(row);
     return role::record;
   }
+  // A total, a repeated header and an unclear row, such as a wrong total, each end a group of
+  // rows. So the rows of a later total may begin here.
   if (judged.is != role::note) {
     is_below_total_ = at != row_place::declared_footer;
     is_below_table_ |= judged.ends_table;
+    // If no record has come since the last total, the sums are among the starts already.
     if (record_starts_.insert(records_).second)
       for (auto& each : sums_)
         if (each.numbers > 0) each.starts.insert(each.sum);
@@ -607,6 +629,7 @@ footer_finder::role footer_finder::take(text::text_row& row, row_place at) {
       each.before_table = each.before_group;
     }
   }
+  // A header ends the table above it, but the rows below it are records again.
   if (is_header(row)) is_below_total_ = is_below_table_ = false;
   if (judged.is == role::unclear) {
     row.problem = std::move(judged.problem);

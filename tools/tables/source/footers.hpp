@@ -106,6 +106,7 @@ private:
   bool has_unusual_label(const text::text_row& row) const;
   bool has_usual_text(const text::text_row& row) const;
   bool is_row_count(billionths stated) const;
+  /// How many numbers above add up to `stated`; 0 if it is not their sum.
   static std::size_t addends_of(const column_sum& above, billionths stated);
   bool is_any_sum(billionths stated) const;
   bool names_total(const text::text_row& row, std::size_t at) const;

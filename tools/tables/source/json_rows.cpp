@@ -39,6 +39,7 @@ std::size_t end_of_value(std::string_view text) {
 } // namespace
 
 std::string without_remarks(std::string_view object) {
+  // The name of each remark begins with #, so most objects need no closer look.
   if (object.find("\"#") == object.npos) return std::string(object);
   std::string members;
   auto rest = object.substr(object.find('{') + 1);

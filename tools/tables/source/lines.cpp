@@ -31,6 +31,7 @@ bool line_reader::has_aligned_names(std::string_view start, std::size_t header_l
   for (std::size_t i = 1; i < header_line && !start.empty(); ++i)
     start.remove_prefix(std::min(start.find('\n'), start.size() - 1) + 1);
   const auto line = trim(start.substr(0, start.find('\n')), " \r");
+  // These are the separators that csv_reader knows, a quote, and a CR as the line end.
   return line.find_first_of(",;\t|^~\x01\x1F\"\r") == line.npos && line.find("  ") != line.npos;
 }
 
@@ -42,6 +43,8 @@ result<line_reader> line_reader::open_aligned(text::text_stream text, std::size_
   } while (line && out.line_ < header_line);
   out.names_ = aligned_texts(line.value_or(""));
   text::text_row header;
+  // The names refer to the buffer of the stream, which will be reused. So `names_` keeps only
+  // their places, and `columns_` gets a copy.
   for (auto& each : out.names_)
     header.cells.push_back(std::exchange(each.content, {}));
   if (const auto fault = text::column_fault(header); !fault.empty())
@@ -118,6 +121,8 @@ void line_reader::split_separated(text::text_row& out) const {
     out.problem = "expected " + std::to_string(columns_.size()) + " fields";
 }
 
+/// The widths of a mapping's record count bytes in the encoding of the file, but the line is
+/// UTF-8 by now. This is the width that the character had in the file.
 std::size_t line_reader::bytes_in_file(std::string_view character) {
   if (character.size() == 1 || encoding() == text::utf8) return character.size();
   if (encoding().starts_with("UTF-")) return 1; // such files count characters
@@ -154,6 +159,7 @@ void line_reader::split_record(text::text_row& out) {
 void line_reader::split_aligned(text::text_row& out) const {
   out.cells.resize(columns_.size());
   for (const auto& each : aligned_texts(row_)) {
+    // The only name that the text can belong to is the first one that ends after its beginning.
     const auto name = std::ranges::upper_bound(names_, each.begin, {}, &aligned_text::end);
     const auto at = static_cast<std::size_t>(name - names_.begin());
     if (name != names_.end() && (name->begin == each.begin || name->end == each.end)
@@ -162,6 +168,8 @@ void line_reader::split_aligned(text::text_row& out) const {
       out.cells[at] = each.content;
       continue;
     }
+    // The row keeps its first text, because that is the only cell of an invalid row that
+    // `row_reader` reads.
     out.cells.assign(1, aligned_texts(row_).front().content);
     out.problem = configs::in_quotes(each.content)
                   + " is not aligned with the name of a column; describe the widths in a "
@@ -196,12 +204,15 @@ result<bool> line_reader::next(text::text_row& out) {
       TALLYMESH_CHECK(check_edge(*form_.header, "header", line.value_or("")));
       continue;
     }
+    // At the end of the file, the held line is the trailer if there is one. Otherwise it is the
+    // last row, which is returned first.
     if (!line && (form_.trailer || !has_held_)) return finish();
     // The new line is held back, since it may be the trailer. The one before it is the row.
     row_ = std::exchange(held_, std::string(line.value_or("")));
     const bool had_row = std::exchange(has_held_, line.has_value());
     out.line = std::exchange(held_line_, line_);
     if (!had_row) continue;
+    // Aligned tables often have a line of dashes below their names.
     const bool is_rule = rows_ == 0 && row_.find_first_not_of("-= ") == row_.npos;
     if (is_aligned() && (is_rule || configs::is_blank(row_) || is_row_count(row_, rows_)))
       continue;

@@ -55,6 +55,7 @@ std::optional<int> score(const contracts::table& table, const contracts::field& 
     const auto read = read_as_field(rule->rule, field, each);
     common += read ? seen->second.count(read->to_text()) : 0;
   }
+  // The points are in proportion to how many of the column's values the field has on the chain.
   return out + static_cast<int>(points_for_known_values * common / column.values.size());
 }
 
@@ -130,6 +131,7 @@ std::optional<guessed_rule> rule_by_labels(const contracts::table& table,
     }
   };
   // Later rows can have the other choices, in the same languages.
+  // The loop runs over a copy, because `add_labels_in` adds to `choices`.
   for (const auto& [text, choice] : configs::translation(choices)) {
     const auto used = table.labels.find(field.name + "." + choice);
     if (used == table.labels.end()) continue;

@@ -20,6 +20,7 @@ named_cell member_cell(const json::key_value_pair& member) {
   if (content.is_string()) out.type = text::cell_type::text;
   if (content.is_number()) out.type = text::cell_type::number;
   if (content.is_double()) {
+    // The largest double has 309 digits, and the smallest more than 320 decimals.
     char digits[400];
     const auto written =
         std::to_chars(digits, std::end(digits), content.get_double(), std::chars_format::fixed);
@@ -160,6 +161,8 @@ std::optional<guessed_rule> notation_guess::best() const {
         R"(read with a decimal point; if 1.200 is 1200, use as = "number", decimal = ",")";
   else if (out.rule.decimal_comma && !has_comma_)
     out.doubt = "1.200 is read as 1200; or do some cells have too many decimals?";
+  // Only a candidate for times without an offset has a zone, and its "Z" is a placeholder. It
+  // is replaced by the zone in the heading, or else by the user's own, with a doubt.
   if (out.rule.zone.empty()) return out;
   out.rule.zone = split_heading(out.rule.column).zone;
   if (!out.rule.zone.empty()) return out;

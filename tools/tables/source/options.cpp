@@ -1,4 +1,5 @@
-// Apart from rows.cpp, because only programs that offer --db link the drivers of databases.
+// The command-line options of a `row_source`. They are apart from rows.cpp, so that only
+// programs that offer --db link the drivers of databases.
 #include "tools/tables/database/session.hpp"
 #include "tools/tables/source/rows.hpp"
 

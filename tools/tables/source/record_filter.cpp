@@ -28,6 +28,9 @@ result<bool> record_filter::read_row(text::text_row& out, const row_input& read)
           out.cells[i] = layout_.unmarked(out.cells[i]);
       return true;
     }
+    // The CSV reader knows nothing of comments. A quote in one can make it read the next lines
+    // into a cell, and these records would be lost with the comment. Only a row without types
+    // comes from a text file.
     const auto has_line_end = [](auto cell) { return cell.find_first_of("\r\n") != cell.npos; };
     if (out.types.empty() && std::ranges::any_of(out.cells, has_line_end)) {
       out.problem =
@@ -63,6 +66,7 @@ result<footer_finder::row_place> record_filter::place_of(text::text_row& row,
                                                          const row_input& read) {
   using row_place = footer_finder::row_place;
   const bool has_totals = footers_->has_totals(row);
+  // Reading ahead copies rows, so it is done only if this row could be part of a footer.
   if (layout_.footer_rows == 0 && !has_totals) return row_place::among_records;
   TALLYMESH_TRY(const auto below, count_rows_below(row, read));
   if (below < layout_.footer_rows) return row_place::declared_footer;

@@ -39,6 +39,8 @@ private:
   std::string file_;
   configs::table_layout layout_;
   std::optional<footer_finder> footers_;
+  /// Owns the cells of the row that `next` is judging or has returned. Nothing as long as these
+  /// cells are still those of the reader.
   std::optional<held_row> current_;
   std::deque<held_row> ahead_;
   bool is_at_end_ = false;

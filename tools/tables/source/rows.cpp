@@ -42,6 +42,7 @@ static result<row_format> format_of(const row_source& source, const std::string&
   if (!source.format.empty())
     return make_error(errc::bad_config,
                       "--format is " + source.format + ", expected csv, ndjson, json or xlsx");
+  // `start` ends with the first character that is not whitespace, or is empty.
   const auto start = text.ahead().substr(0, text.ahead().find_first_not_of(" \t\r\n") + 1);
   if (start.ends_with('<')) // many programs export a web page and call it .xls
     return text.failure(errc::unsupported, 1,
@@ -71,6 +72,7 @@ static result<bool> is_workbook(const row_source& source) {
     if (start.starts_with(signature))
       return error{errc::unsupported, file_name(source) + ": " + advice, reason};
   const auto tar_signature = start.substr(std::min(tar_signature_at, size));
+  // A text can have "ustar" at this place too, but no NUL behind it.
   if (tar_signature.starts_with("ustar") && tar_signature.find('\0') != start.npos)
     return error{errc::unsupported,
                  file_name(source) + ": this is a tar archive; unpack it first", "not_a_table"};
@@ -163,6 +165,8 @@ static result<table_reader> open_table(const row_source& source, const mapping* 
   const auto header_row = skips_comments
                               ? line_after_comments(text.ahead(), map->layout().comment)
                               : source.header_row;
+  // Columns that are aligned by spaces are tried only if neither --format nor the name of the
+  // file says CSV.
   if (format == row_format::csv && source.format.empty() && !boost::iends_with(name, ".csv")
       && line_reader::has_aligned_names(text.ahead(), header_row)) {
     TALLYMESH_TRY(auto lines, line_reader::open_aligned(std::move(text), header_row));
@@ -195,6 +199,8 @@ void row_source::set_target(const contracts::table& table) {
   key.clear();
   for (const auto number : table.key)
     key.push_back(table.fields[number]);
+  // A file may still have a field under its old name, so each alias becomes a field of its own.
+  // `find_field` needs the list sorted again.
   for (const auto& alias : table.aliases)
     if (const auto* field = table.find_renamed(alias.first))
       fields.emplace_back(*field).name = alias.first;
@@ -215,7 +221,9 @@ result<void> row_reader::bind(const std::vector<configs::field_rule>& rules) {
   return {};
 }
 
-/// Reads the headings as the console's exports write them.
+/// Gives a column the field whose label it has as its heading, as in the console's exports. The
+/// heading of a datetime can end with a time zone: "Placed (Asia/Shanghai)". A field that
+/// another column has already is not given twice.
 void row_reader::bind_labels(const row_source& source) {
   const auto labelled = fields_by_label(source.labels, source.fields);
   const auto field_titled = [&](const std::string& title) {
@@ -270,6 +278,8 @@ result<row_reader> row_reader::open(const row_source& source) {
 }
 
 result<void> row_reader::filter_records(const row_source& source) {
+  // Only a file with a line of names is filtered. JSON and queries have no totals or notes, and
+  // `line_reader` itself checks the header and the trailer that a mapping describes.
   const auto* lines = std::get_if<line_reader>(&rows_);
   const bool has_header =
       has_columns() && !is_query() && (lines == nullptr || lines->is_aligned());
@@ -353,7 +363,9 @@ result<std::optional<input_row>> row_reader::next() {
   return read(cells_);
 }
 
-/// Only the number is read, so amounts in another currency would pass for the first one.
+/// A rule for numbers drops the currency symbol, so $5 and €5 would be stored as the same
+/// amount. This refuses the row if a symbol is not the expected one: that of the row's currency
+/// field, of the declaration, or else the first symbol in the column.
 void row_reader::check_currencies() {
   for (std::size_t i = 0; i < rules_.size() && cells_.problem.empty(); ++i) {
     const auto& rule = rules_[i].rule;
@@ -412,7 +424,8 @@ input_row row_reader::read(const text::text_row& cells) const {
       || (cells.problem_code == unclear_footer && cells.cells.size() == columns_.size());
   for (std::size_t i = 0; i < rules_.size(); ++i) {
     const auto& [rule, column] = rules_[i];
-    // A separator too many or too few moves all cells but the first.
+    // Of an incomplete row, only the first cell is read. A separator too many or too few moves
+    // all other cells into wrong columns.
     if (!is_complete && (column > 0 || cells.cells.empty() || !is_utf8(cells.cells[0])))
       continue;
     const auto& target = targets_[i];
@@ -491,6 +504,8 @@ result<void> copy_rows(json_reader& reader, const refused_rows& refused_by_line,
     if (!more) return {};
     const auto found = refused_by_line.find(row.line);
     if (found == refused_by_line.end()) continue;
+    // The remarks go before the members, so `rest` is the object without its opening brace. It
+    // must fit into one line of NDJSON.
     auto rest = row.problem.empty() ? without_remarks(row.object) : "{}";
     rest.erase(0, rest.find('{') + 1);
     std::replace_if(

@@ -10,6 +10,7 @@ namespace tallymesh::tally {
 result<std::string> group_field_of(const contracts::table& lines, const contracts::table* heads,
                                    const std::string& field) {
   std::set<std::string> names;
+  // The fields of a reference correspond, in their order, to the key of the other table.
   for (const auto& each : lines.references)
     for (std::size_t i = 0; heads && each.table == heads->full_name && i < each.fields.size();
          ++i)
@@ -42,6 +43,7 @@ result<std::string> group_of(const client::input_row& row, const std::string& fi
 result<bool> row_groups::add(const std::string& value, client::input_row row) {
   const auto number = by_value_.try_emplace(value, groups_.size()).first->second;
   if (number == groups_.size()) groups_.emplace_back();
+  // A `key_hash` of 0 means that the key of the row is not known.
   if (row.key_hash != 0) {
     const row_place place{number, groups_[number].size()};
     if (const auto [entry, is_new] = by_key_.try_emplace(row.key_hash, place); !is_new) {

@@ -68,6 +68,8 @@ result<book> book::read(const package& parts) {
   TALLYMESH_CHECK(out.read_sheets(*xml, links));
   if (const auto part = find_part(parts, links, "sharedStrings", "xl/sharedStrings.xml");
       !part.empty()) {
+    // The strings need no limit here: `package` has one for each part, and `read_strings` for
+    // the memory.
     TALLYMESH_TRY(xml, parts.read(part, UINT64_MAX));
     TALLYMESH_CHECK(out.read_strings(*xml));
   }
@@ -75,6 +77,7 @@ result<book> book::read(const package& parts) {
     TALLYMESH_TRY(xml, parts.read(part, max_description_bytes));
     TALLYMESH_CHECK(out.read_styles(*xml));
   }
+  // A cell without a style has style 0, so that one must exist. Format 0 is General.
   if (out.styles_.empty()) out.styles_.push_back(0);
   for (const auto id : out.styles_)
     if (!out.formats_.contains(id)) out.formats_.emplace(id, number_format::built_in(id));
@@ -161,6 +164,7 @@ bool book::lacks_result(const stored_cell& cell) const {
   // Libraries that cannot calculate write 0 or an empty text, and ask the spreadsheet to do it.
   const auto stored = trim(*cell.value);
   if (cell.type == "str") return needs_calculation_ && cell.value->empty();
+  // In a cell of the type "s", 0 is not a result but the index of a shared string.
   return stored.empty()
          || (needs_calculation_ && cell.type != "s" && parse_number<double>(stored) == 0.0);
 }

@@ -35,6 +35,7 @@ std::string_view take_until(std::string_view& code, char end) {
 /// Colours and locales are in brackets too, but say nothing about the value.
 void read_brackets(std::string_view content, format_section& out) {
   if (content.empty()) return;
+  // [h], [mm] and [ss] show elapsed time, which can be more than a day.
   if (has_any(content.substr(0, 1), "hms")
       && content.find_first_not_of(content[0]) == content.npos)
     out.kind = number_kind::duration;
@@ -46,7 +47,8 @@ void read_brackets(std::string_view content, format_section& out) {
   std::from_chars(content.data(), content.data() + content.size(), out.limit);
 }
 
-/// Removes a section from `code`. Returns its symbols without literal text.
+/// Removes a section from `code`. Returns its symbols without literal text: what is in quotes,
+/// and the character after a backslash, after _ (a gap of its width) or after * (a filler).
 std::string take_symbols(std::string_view& code, format_section& out) {
   std::string symbols;
   while (!code.empty()) {
@@ -75,6 +77,8 @@ void classify(std::string symbols, format_section& out) {
   // Letters beside digits are a unit, unless they can only be parts of a date.
   if (has_any(symbols, "0#?") && !has_word(symbols, {"yy", "dd", "hh", ":mm"})) {
     const auto zeros = static_cast<std::size_t>(std::ranges::count(symbols, '0'));
+    // Several zeros pad a whole number, unless the format has separators, a percent sign, a
+    // fraction (?) or an exponent.
     if (zeros > 1 && !has_any(symbols, ".,%?e"))
       out.code_digits = std::min(zeros, max_code_digits);
     return;
@@ -106,6 +110,7 @@ number_format::number_format(std::string_view code) {
   do {
     format_section section;
     auto symbols = take_symbols(rest, section);
+    // A section with @ is for texts, and it is always the last one.
     if (has_any(symbols, "@") && !sections_.empty()) break;
     classify(std::move(symbols), section);
     sections_.push_back(std::move(section));

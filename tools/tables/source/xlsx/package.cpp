@@ -12,6 +12,7 @@ constexpr std::size_t block_bytes = 64 * 1024;
 constexpr std::size_t max_token_bytes = 4 << 20; ///< the parser keeps a whole tag in memory
 constexpr std::size_t max_depth = 64;
 
+/// Without a namespace, `rfind` gives npos, and npos + 1 is 0.
 std::string_view local_name(std::string_view name) {
   return name.substr(name.rfind(text::xml_parser::separator) + 1);
 }
@@ -60,6 +61,8 @@ void xml_part::start(std::string_view full_name, const char** attributes) {
   if (!state_ || is_wrapper(name)) return;
   const auto element_namespace = full_name.substr(0, full_name.size() - name.size());
   if (path_.empty()) namespace_ = element_namespace;
+  // Extensions are skipped with all that they contain: a list of them, a Choice, which is the
+  // alternative to a Fallback, and any element of another namespace than the root's.
   if (skipped_depth_ > 0 || name == "extLst" || name == "Choice"
       || (element_namespace != namespace_ && !element_namespace.empty())) {
     ++skipped_depth_;

@@ -11,7 +11,8 @@ namespace {
 
 constexpr std::size_t inspected_rows = 30;
 
-/// A single wide row may be a footer, so this is the width of two rows in succession.
+/// The most cells that two rows in succession both have, because a single wide row may be a
+/// footer. If that is less than two, it is the width of the widest row.
 std::size_t table_width(const std::vector<sheet_row>& first) {
   std::size_t width = 0, widest = 0, previous = 0;
   for (const auto& row : first) {
@@ -100,15 +101,21 @@ result<sheet_entry> table_reader::state::choose_sheet() const {
   std::vector<std::pair<std::size_t, bool>> ranks;
   for (const auto& each : visible) {
     auto first = first_rows(each.part, 0);
+    // Only damage in the first sheet is an error. Any other damaged sheet counts as empty.
     if (!first && matches.empty()) return first.error();
     if (!first) first = std::vector<sheet_row>();
     matches.push_back(known_headings(*first, sheet.headings));
+    // In a template, the header is the last row. So a sheet has rows if its last inspected row
+    // has fewer of the headings than its best one.
     const bool has_rows =
         !first->empty() && known_headings({first->back()}, sheet.headings) < matches.back();
     ranks.emplace_back(known_headings(*first, sheet.key_headings), has_rows);
     const bool is_long = first->size() == inspected_rows;
+    // All sheets that are no covers get the same width, so that the first of them is chosen.
     widths.push_back(std::min(is_long ? SIZE_MAX : table_width(*first), max_cover_width + 1));
   }
+  // The candidates have more than half as many of the headings as the best sheet. Among them,
+  // the headings of the key decide, then whether there are rows, and then the order.
   const auto most = std::ranges::max(matches);
   std::optional<std::size_t> best;
   for (std::size_t i = 0; i < visible.size(); ++i)
@@ -172,6 +179,8 @@ result<void> table_reader::state::name_columns(sheet_row header,
   for (const auto& row : below)
     for (const auto& [column, cell] : row.cells) {
       ++filled[column];
+      // A column without a name belongs to the table if most of the first rows have a cell in
+      // it.
       if (2 * filled[column] > below.size()) header.cells.try_emplace(column);
     }
   if (header.cells.size() > text::row_limits::max_fields)
@@ -244,6 +253,8 @@ result<bool> table_reader::next(text::text_row& out) {
     out.types.push_back(each.type);
   }
   out.problem.clear();
+  // `take_cell` has removed the cells of the table from `row`, so any that are left lie beside
+  // it. "bad_cell" is the code for that case; it means nothing if the row gets no problem.
   out.problem_code = row.problem.empty() ? "bad_cell" : "";
   if (!row.problem.empty())
     out.problem = "sheet " + state_->sheet.name + ": " + row.problem;

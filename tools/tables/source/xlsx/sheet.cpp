@@ -50,6 +50,7 @@ sheet_reader::open(const package& parts, const book& shared, const std::string& 
   self->xml_->on_end = [self](std::string_view name) { self->end(name); };
   self->xml_->on_text = [self](std::string_view name, std::string_view piece) {
     auto& value = self->cell_.value;
+    // A value stops growing once it is too long for a row; `end_cell` then refuses the row.
     if (name == "v" && value && value->size() <= text::row_limits::max_row_bytes)
       *value += piece;
     self->inlined_.add(name, piece);
@@ -117,6 +118,8 @@ void sheet_reader::end(std::string_view name) {
 
 void sheet_reader::end_cell() {
   if (!cell_.value && !cell_.inlined && !cell_.has_formula) return;
+  // If an array formula was never calculated, the other cells of its range would pass for
+  // blank. As a span, they get the problem of this cell.
   if (formula_range_ && book_.lacks_result(cell_))
     ahead_.insert_or_assign(formula_range_->first,
                             span{.range = *formula_range_, .value = {}, .is_formula = true});
@@ -171,6 +174,8 @@ result<std::optional<sheet_row>> sheet_reader::next() {
 }
 
 const sheet_reader::span* sheet_reader::covering(std::uint32_t column) const {
+  // Spans do not overlap, so only the last one that begins at or before the column can cover
+  // it.
   const auto after = begun_.upper_bound(column);
   if (after == begun_.begin()) return nullptr;
   const auto& found = std::prev(after)->second;

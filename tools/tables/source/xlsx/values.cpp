@@ -47,6 +47,8 @@ decimal_digits shortest_digits(std::string_view stored, double value) {
   constexpr auto scientific = std::chars_format::scientific;
   auto* end = std::to_chars(text, std::end(text), value, scientific, typed_digits - 1).ptr;
   const auto rounded = digits_in({text, end});
+  // The exception: the number is below 10^9, and rounded to 15 digits it ends with at least
+  // three zeros, as 0.30000000000000004 does.
   const bool is_residue = rounded.point <= 9 && rounded.digits.size() <= 12;
   if (is_residue) return rounded;
   end = std::to_chars(text, std::end(text), value, scientific).ptr;
@@ -74,6 +76,8 @@ cell_value plain_value(std::string_view stored, double value, std::size_t code_d
                   "format the column as text there and enter it again"};
   auto text = plain_text(shortest_digits(stored, value));
   if (value < 0) return {cell_type::number, "-" + text};
+  // A whole number in a format such as 000000 is a code. It gets its leading zeros, and is
+  // untyped like a text that a person has entered.
   if (code_digits == 0 || text.find('.') != text.npos) return {cell_type::number, text};
   return {cell_type::untyped,
           text.insert(0, code_digits - std::min(code_digits, text.size()), '0')};
@@ -120,7 +124,8 @@ cell_value time_value(std::string_view stored, double days, number_kind kind,
     return clock_value(ms);
   if (dates == date_system::since_1904)
     return ms < 0 ? no_date() : calendar_value(year(1904) / 1 / 1, ms);
-  // Day 60 is 29 February 1900, which only spreadsheets have.
+  // Day 60 is 29 February 1900, which exists only in spreadsheets. The days after it therefore
+  // count from one day earlier than those before it.
   const auto day = ms / day_ms;
   if (day < 1 || day == 60) return no_date();
   return calendar_value(year(1899) / 12 / (day < 60 ? 31 : 30), ms);
@@ -198,6 +203,7 @@ void append_utf8(std::string& out, std::uint32_t code) {
 
 cell_value number_value(std::string_view stored, const number_format& format,
                         date_system dates) {
+  // from_chars takes no plus sign. In the pattern, 0 stands for any digit.
   if (starts_like(stored, "+0")) stored.remove_prefix(1);
   const auto value = parse_number<double>(stored);
   if (!value || !std::isfinite(*value))
