@@ -83,14 +83,18 @@ std::string unknown_key(std::string_view key, std::initializer_list<std::string_
 }
 
 /// The first line nested deeper than `max_config_depth`. toml++ recurses for each level and
-/// each part of a dotted key without a limit, which would overflow the stack.
+/// each part of a dotted key without a limit, which would overflow the stack. So we count both
+/// before toml++ gets the text. Comments and strings are skipped, because brackets and dots
+/// mean nothing there.
 std::optional<std::size_t> line_nested_too_deeply(std::string_view text) {
   std::size_t open = 0, parts = 1;
   for (std::size_t i = 0; i < text.size(); ++i) {
     const char c = text[i];
     if (c == '#') {
+      // Stop before the line end, so that the next round sees it and resets `parts`.
       i = std::min(text.find('\n', i), text.size()) - 1;
     } else if (c == '"' || c == '\'') {
+      // `fence` is the one quote or the three quotes that open and close this string.
       const std::string fence(text.substr(i).starts_with(std::string(3, c)) ? 3 : 1, c);
       for (i += fence.size(); i < text.size() && !text.substr(i).starts_with(fence); ++i) {
         if (text[i] == '\n' && fence.size() == 1) break; // not closed: toml++ reports it
@@ -133,6 +137,7 @@ std::string_view nearest(std::string_view word, std::span<const std::string_view
       min_distance = distance;
       found = each;
     }
+  // A word is similar if it needs at most two edits, or for a long entry a third of its length.
   return min_distance <= std::max<std::size_t>(2, found.size() / 3) ? found
                                                                     : std::string_view();
 }
@@ -150,6 +155,7 @@ result<std::string> read_bounded(const std::filesystem::path& file, std::size_t 
       make_error(errc::too_large,
                  file.string() + ": is larger than " + std::to_string(max_bytes) + " bytes");
   if (static_cast<std::uint64_t>(info.st_size) > max_bytes) return too_large;
+  // The extra byte leaves room for the read that finds the end of the file.
   std::string text(static_cast<std::size_t>(info.st_size) + 1, '\0');
   std::size_t used = 0;
   while (used < text.size()) {

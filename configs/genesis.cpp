@@ -40,6 +40,8 @@ const genesis_account* genesis::find_account(std::string_view name,
 voter_set genesis::first_voter_set() const {
   voter_set out{epoch, vm, static_cast<std::uint16_t>(nodes.size()), {}};
   for (node_index i = 0; i < nodes.size(); ++i)
+    // The address stays empty, which stands for the one in the genesis file. Addresses are not
+    // part of `chain`, so that file can have other addresses at another node.
     out.voters.push_back({i, nodes[i].name, {}, nodes[i].link_key, nodes[i].vote_key});
   return out;
 }
@@ -67,7 +69,8 @@ void read_key(section& section, std::string_view name, public_key& out) {
 }
 
 void read_limits(section section, genesis_limits& out) {
-  // A smaller batch might not have room for a valid operation.
+  // An operation must fit into one batch, so `batch_bytes` also limits the size of operations.
+  // That is why it cannot be arbitrarily small.
   section.number("batch_bytes", out.batch_bytes, 64 * 1024, limits::max_batch_bytes);
   section.number("block_batches", out.block_batches, 1, limits::max_block_batches);
   section.number("block_payload_bytes", out.block_payload_bytes, 64 * 1024,
@@ -111,6 +114,7 @@ void read_nodes(const section& root, genesis& out) {
     out.nodes.push_back(std::move(node));
   }
   if (root.state().failure) return;
+  // Two or three nodes tolerate no more faults than a single one; that takes four.
   if (out.nodes.empty() || out.nodes.size() == 2 || out.nodes.size() == 3)
     root.fail("node", "there are " + std::to_string(out.nodes.size())
                           + " nodes, expected 1 (for development) or 4 to "
@@ -165,6 +169,7 @@ void read_accounts(const section& root, genesis& out) {
       return root.fail("account", "node " + in_quotes(each.node)
                                       + " has accounts, but none with role = \"admin\", who "
                                         "could add others later");
+  // `chain` must not depend on the order of the accounts in the file.
   std::sort(out.accounts.begin(), out.accounts.end(), [](const auto& a, const auto& b) {
     return std::tie(a.node, a.name) < std::tie(b.node, b.name);
   });
@@ -198,6 +203,7 @@ void read_contracts(const section& root, genesis& out, const file_source& read) 
                                    + " is named twice, expected names that differ");
     out.contracts.push_back(std::move(contract));
   }
+  // `chain` must not depend on the order of the contracts in the file.
   std::sort(out.contracts.begin(), out.contracts.end(),
             [](const auto& a, const auto& b) { return a.name < b.name; });
 }
@@ -209,6 +215,7 @@ void read_recoveries(const section& root, genesis& out) {
   constexpr std::size_t max_recoveries = 256;
   for (auto& recovery_section : root.tables("recovery", max_recoveries, {"block"})) {
     std::string text;
+    // A byte of the block takes two hexadecimal digits.
     recovery_section.text("block", text, presence::required, 2 * limits::max_block_bytes);
     if (root.state().failure) return;
     const auto body = from_hex(text);
@@ -277,6 +284,8 @@ result<void> add_recovery(const std::filesystem::path& file, const recovery_plan
           + to_hex(plan.block->body) + "\"\n";
   if (text.size() > max_config_bytes)
     return make_error(errc::too_large, file.string() + ": would be larger than 1 MiB");
+  // Never write a file with which the node could not start, such as one that lacks the recovery
+  // before this plan.
   TALLYMESH_CHECK(parse_genesis(text, file));
   return replace_file(file, text);
 }

@@ -21,6 +21,7 @@ claim_rule read_claim_rule(section& entries) {
   const auto stars = std::ranges::count(rule.value, '*');
   if (stars > 1 || stars != std::ranges::count(rule.account, '*'))
     entries.fail("account", "expected one * in both value and account, or in neither");
+  // Any letter in place of the star shows whether the rest of the pattern can form a name.
   if (!is_name(with_star_replaced(rule.account, "a")))
     entries.fail("account", "is " + in_quotes(rule.account)
                                 + ", expected a name such as li-na, * or staff-*");
@@ -61,6 +62,8 @@ oidc_config read_oidc(section entries) {
 
 std::optional<std::string> claim_rule::account_for(std::string_view claimed) const {
   if (!is_pattern()) return claimed == value ? std::optional(account) : std::nullopt;
+  // `part` is what the star would stand for, and must have at least one character. We cut it
+  // out by the lengths alone, and then check that putting it into the pattern gives the claim.
   if (claimed.size() < value.size()) return std::nullopt;
   const auto part = claimed.substr(value.find('*'), claimed.size() - value.size() + 1);
   auto name = with_star_replaced(account, part);

@@ -29,7 +29,7 @@ struct oidc_config {
 struct login_config {
   std::chrono::milliseconds idle = std::chrono::minutes(30), lifetime = std::chrono::hours(12);
   oidc_config oidc{};
-  bool accepts_tokens = true; ///< which have no second factor
+  bool accepts_tokens = true; ///< a token starts a session, without a second factor
 
   bool uses_oidc() const { return !oidc.issuer.empty(); }
 };

@@ -41,6 +41,7 @@ std::optional<network> network::from_text(std::string_view text) {
 bool network::contains(const ip_address& address) const {
   const auto whole = bits / 8, rest = bits % 8;
   if (!std::equal(first.begin(), first.begin() + whole, address.begin())) return false;
+  // Of the next byte, only the highest `rest` bits must be equal.
   return rest == 0 || (first[whole] ^ address[whole]) >> (8 - rest) == 0;
 }
 

@@ -56,6 +56,7 @@ void read_webhook_targets(section& section, webhook_targets& out) {
       continue;
     }
     target = to_lower(target);
+    // The port is added only so that `from_text` can check the name.
     if (target.find(':') != target.npos || !endpoint::from_text(target + ":443"))
       return section.fail(out.setting,
                           "has " + in_quotes(target)
@@ -68,6 +69,8 @@ void read_webhook_targets(section& section, webhook_targets& out) {
 void read_hosts(section& section, std::vector<std::string>& out) {
   constexpr std::size_t max_hosts = 64;
   section.texts("hosts", out, max_hosts);
+  // The port is added only so that `from_text` can check a name. It would also accept an IPv6
+  // address in brackets, but here such an address is written without them.
   for (const auto& each : out)
     if (!ip_address_from_text(each)
         && (each.starts_with('[') || !endpoint::from_text(each + ":443")))
@@ -140,6 +143,8 @@ void read_archive(section section, archive_config& out) {
   for (const auto* key : {"endpoint", "region", "credentials_file", "ca_file"})
     if (section.has(key))
       section.fail(key, "is only for a bucket; set url to s3://BUCKET/PREFIX");
+  // The URL is a directory. We read it again as a path, so that a relative one starts from the
+  // folder of the config file.
   std::filesystem::path directory;
   section.path("url", directory, presence::optional);
   location.url = directory.string();
@@ -249,6 +254,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   read_identity(root, out, read);
   if (state.failure) return std::move(*state.failure);
   read_link(link, out.link);
+  // A node that has joined later has no address in genesis, which would be the default.
   if (out.self >= out.mesh.nodes.size())
     link.address("listen", out.link.listen, presence::required);
   read_gateway(gateway, out.gateway);
@@ -330,7 +336,9 @@ static bool is_own_address(const addrinfo& address) {
   return probe && ::bind(probe.get(), address.ai_addr, address.ai_addrlen) == 0;
 }
 
-/// Prefers an address of this machine.
+/// Resolves the host to a numeric address, IPv4 before IPv6. A name can have addresses of
+/// several machines, so we prefer one to which a socket can be bound here. If there is none, it
+/// returns the first address.
 static result<std::string> first_address(const endpoint& endpoint) {
   std::string why, foreign;
   for (const int family : {AF_INET, AF_INET6}) {
@@ -367,11 +375,13 @@ result<void> resolve_listening(node_config& config) {
                       (found == config.origins.end() ? config.file.string() : found->second)
                           + ": " + key + ": " + message);
   };
+  // For links we only check that the name resolves. Their listener resolves it again itself.
   if (const auto links = first_address(config.link.listen); !links)
     return fail("link.listen", links.error().context);
   auto clients = first_address(config.gateway.listen);
   if (!clients) return fail("gateway.listen", clients.error().context);
   config.gateway.listen.host = std::move(*clients);
+  // The earlier check saw only the name, and even "localhost" can resolve to another address.
   if (!config.gateway.uses_tls() && !config.gateway.listen.is_loopback())
     return fail("gateway.listen", needs_tls_message(config.gateway.listen));
   return {};
@@ -400,6 +410,7 @@ static result<signing_key> load_key(const std::filesystem::path& file,
 }
 
 result<node_keys> load_keys(const node_config& node) {
+  // Genesis does not name the keys of this node, so there is nothing to compare them with.
   if (!node.has_genesis_keys) {
     TALLYMESH_TRY(auto link, signing_key::load(node.link_key_file));
     return node_keys{std::move(link), std::nullopt};
@@ -421,6 +432,7 @@ result<std::vector<handover>> load_epochs(const std::filesystem::path& file,
   TALLYMESH_TRY(const auto text, read_bounded(file, std::size_t{1} << 30));
   auto all = read_handovers(text, mesh.first_voter_set(), mesh.chain, mesh.recoveries);
   if (all) return all;
+  // The file disagrees with the recoveries in genesis.toml. That error has advice of its own.
   if (all.error().code == errc::forbidden)
     return make_error(errc::bad_config, file.string() + ": " + all.error().context);
   return make_error(errc::bad_config, file.string() + ": " + all.error().context

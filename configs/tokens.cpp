@@ -83,6 +83,7 @@ result<std::array<std::uint8_t, 32>> hash_of_word(std::string_view word) {
       return make_error(
           errc::bad_config,
           "certificate: expected its SHA-256 fingerprint, 64 hexadecimal characters");
+    // We hash the fingerprint as if it were a token, so that one lookup serves both.
     return hash_token(fingerprint);
   }
   if (word.starts_with(hash_prefix)) {
@@ -110,6 +111,7 @@ file_descriptor lock_folder_of(const std::filesystem::path& file) {
   return folder;
 }
 
+/// Stands for the last day of a token that has none, so that last days can be compared.
 constexpr token_day never = std::chrono::year(9999) / 12 / 31;
 
 struct other_lines {
@@ -148,13 +150,15 @@ result<std::string> void_lines(std::vector<void_token> all, std::string_view acc
   const token_day today = std::chrono::floor<std::chrono::days>(wall_clock());
   std::erase_if(all, [&](const void_token& each) { return each.account != account; });
   // Each void token takes a row on the chain, so an account must not be able to make them
-  // without limit.
+  // without limit. `all` is oldest first: if the first one is from today, all of them are.
   if (renewer == renewed_by::owner && all.size() >= max_void_tokens && all.front().day >= today)
     return make_error(errc::forbidden, std::string(account) + " has got "
                                            + std::to_string(max_void_tokens)
                                            + " new tokens today; ask an administrator");
   for (const auto& each : removed)
     all.push_back({std::string(account), void_digest(each), today});
+  // The file keeps only the newest void tokens, but at least all that become void now, because
+  // the node has not recorded these on the chain yet.
   const auto kept_count = std::min(all.size(), std::max(max_void_tokens, removed.size()));
   std::string text;
   for (const auto& each : std::span(all).last(kept_count))
@@ -304,6 +308,7 @@ std::optional<std::string> token_list::account_of(const token_hash& hash,
   // We compare with all entries, so that the time does not depend on the token.
   for (const auto& each : entries_)
     if (sodium_memcmp(each.hash.data(), hash.data(), hash.size()) == 0) found = &each;
+  // The fingerprint of a certificate is public, so it must not be accepted as a token.
   if (found == nullptr || found->kind != kind) return std::nullopt;
   if (found->last_day && now >= std::chrono::sys_days(*found->last_day) + std::chrono::days(1))
     return std::nullopt;
@@ -367,6 +372,8 @@ result<void> note_moves(const std::filesystem::path& tokens_file, party_moves mo
     auto words = line;
     const auto account = next_word(words);
     const auto at = account.find('@');
+    // This drops the lines of a moved party's accounts. Its earlier line "@PARTY moved:HEIGHT"
+    // goes too, because the first word of that line also ends with "@PARTY".
     if (line.starts_with('#') || at == account.npos || !moves.contains(account.substr(at + 1)))
       (text += line) += '\n';
   }

@@ -27,7 +27,8 @@ std::uint32_t take_character(std::string_view& text) {
 void append_escaped(std::string& out, std::string_view text) {
   constexpr std::uint32_t replacement = 0xFFFD; // for control characters, which XML forbids
   // In an attribute, parsers turn a line break into a space, and an apostrophe can end the
-  // value. So these must be escaped there, too.
+  // value. So these must be escaped there, too. We are in an attribute if the last tag is still
+  // open; "<!" opens a comment or CDATA, which is no tag.
   const auto bracket = out.find_last_of("<>");
   const bool in_attribute =
       bracket != out.npos && out[bracket] == '<' && out[bracket + 1] != '!';
@@ -53,8 +54,9 @@ bool is_placeholder_name(std::string_view text) {
   return !text.empty() && text.find_first_of("<>!? \t\r\n=\"'{") == text.npos;
 }
 
-/// If `text` ends with a start tag: where this begins, with the whitespace before it. Sets its
-/// name.
+/// If `text` ends with a start tag without attributes, sets `name`, and returns where the tag
+/// begins. The whitespace before the tag counts as a part of it, so that an element which is
+/// left out leaves no empty line.
 std::optional<std::size_t> start_of_tag(std::string_view text, std::string_view& name) {
   if (!text.ends_with('>')) return std::nullopt;
   const auto start = text.rfind('<');
@@ -83,6 +85,7 @@ result<answer_template> answer_template::parse(std::string_view text) {
     std::vector<placeholder> run;
     while (text.starts_with('{')) {
       const auto end = text.find('}');
+      // Without a closing brace, the name is empty, which is refused below.
       const auto whole = text.substr(1, end == text.npos ? 0 : end - 1);
       const auto colon = std::min(whole.find(':'), whole.size());
       if (!is_placeholder_name(whole.substr(0, colon)) || whole.size() > 128)
@@ -121,6 +124,7 @@ void answer_template::add_run(std::string& before, std::vector<placeholder> run,
         {{{before.substr(0, *start), std::nullopt, /*in_cdata=*/false}}, /*is_element=*/false});
     before.erase(0, *start);
   }
+  // Only the first placeholder has literal text before it.
   for (auto& each : run)
     added.pieces.push_back({std::exchange(before, {}), std::move(each), in_cdata});
   if (added.is_element) {

@@ -20,6 +20,7 @@ std::string_view without_whitespace(std::string_view text) {
       break;
   }
   for (;;) {
+    // If the text is only whitespace, `last` is npos + 1, which is 0.
     if (const auto last = text.find_last_not_of(" \t\r\n") + 1; last != text.size())
       text = text.substr(0, last);
     else if (text.ends_with(wide_space))
@@ -63,6 +64,7 @@ std::optional<std::string> read_number(const field_rule& rule, std::string_view 
   const auto end = std::min(text.find(point), text.size());
   const auto whole = text.substr(0, end);
   const auto fraction = text.substr(std::min(end + 1, text.size()));
+  // From the first separator on, every fourth character must be one: "1,234,567".
   const auto first = std::min(whole.find(thousands), whole.size());
   for (std::size_t i = 0; i < whole.size(); ++i) {
     const bool is_separator = i >= first && (i - first) % 4 == 0;
@@ -76,6 +78,7 @@ std::optional<std::string> read_number(const field_rule& rule, std::string_view 
     if (!is_first_group_valid || !is_last_group_complete) return std::nullopt;
   }
   if (end == text.size()) return rule.decimals > 0 ? with_point(out, rule.decimals) : out;
+  // A rule with `decimals` reads whole numbers of a small unit, so it allows no fraction.
   if (rule.decimals > 0 || fraction.empty()
       || !std::all_of(fraction.begin(), fraction.end(), is_digit))
     return std::nullopt;
@@ -147,6 +150,7 @@ bool is_blank(std::string_view text) { return without_whitespace(text).empty(); 
 
 bool is_rounded_number(std::string_view text) {
   const auto exponent = text.rfind("E+");
+  // "E+" must be followed by at least two digits, as spreadsheets write it.
   if (exponent == text.npos || exponent == 0 || exponent + 4 > text.size()) return false;
   const std::size_t sign_bytes = text[0] == '-' ? 1 : 0;
   const auto number = text.substr(sign_bytes, exponent - sign_bytes);

@@ -44,6 +44,7 @@ void read_file_columns(section& section, file_form& out) {
     if (section.has("separator") || section.has("columns"))
       section.fail("record", "expected either record, or separator with columns");
     for (const auto& each : out.record->parts())
+      // A part without a width is literal text between the columns.
       if (each.width > 0) out.columns.push_back(each.text);
   } else {
     section.text("separator", out.separator, presence::required, 8);
@@ -51,7 +52,8 @@ void read_file_columns(section& section, file_form& out) {
     out.columns = read_names(section, "columns");
   }
   if (out.columns.empty()) section.fail("columns", "expected the names of the columns");
-  // "_" is a column to skip. Each gets a name of its own with "#", which `use_for` ignores.
+  // "_" is a column to skip, and there can be several. Each gets a name of its own that begins
+  // with "#". By this sign, `use_for` puts them on the list of ignored columns.
   for (std::size_t i = 0; i < out.columns.size(); ++i)
     if (out.columns[i] == "_") out.columns[i] = "#" + std::to_string(i);
 }

@@ -49,6 +49,8 @@ std::optional<answer_template> template_at(section& section, std::string_view ke
   }
   for (const auto& each : parsed_template->placeholders())
     if (const auto fault = fault_of(each)) section.fail(key, *fault);
+  // We try the template with a dummy value, so that broken XML is found now, and not by a
+  // sender.
   const auto filled = parsed_template->fill([](const auto&) { return "x"; });
   if (const auto parsed = text::parse_xml(filled); !parsed)
     section.fail(key, "is not a well-formed document: " + parsed.error().context);
@@ -165,6 +167,7 @@ transaction_rule read_transaction(section section, const translations& tables) {
   out.answer = template_at(section, "answer");
   if (out.answer)
     for (const auto& each : out.answer->placeholders())
+      // This template is what {$content} stands for, so filling it would never end.
       if (each.name == "$content")
         section.fail("answer", "cannot contain {$content}: it is that");
   return out;

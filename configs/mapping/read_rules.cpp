@@ -23,6 +23,7 @@ std::shared_ptr<const translation> translation_file(reading& state, const std::s
       TALLYMESH_TRY(const bool more, csv.next(row));
       if (!more) return {};
       if (row.problem.empty()) {
+        // `emplace` keeps an earlier entry. A value may be repeated only with the same meaning.
         const auto& first_meaning = out->emplace(row.cells[0], row.cells[1]).first->second;
         if (first_meaning != row.cells[1])
           row.problem = in_quotes(row.cells[0]) + " has another meaning in an earlier line";

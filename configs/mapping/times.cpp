@@ -56,6 +56,7 @@ bool scan_day(time_scanner& in, day_order order, civil_time& out) {
   std::array<int*, 3> parts{&out.month, &out.day, &out.year};
   if (order == day_order::ymd) parts = {&out.year, &out.month, &out.day};
   if (order == day_order::dmy) parts = {&out.day, &out.month, &out.year};
+  // A day without separators, such as 20261105. The digits of a time can follow directly.
   if (in.digits_ahead() >= 8)
     return std::ranges::all_of(
         parts, [&](int* part) { return in.take_fixed(part == &out.year ? 4 : 2, *part); });
@@ -211,6 +212,7 @@ int utc_offset_s(const std::string& zone, std::int64_t unix_s) {
 }
 
 written_time from_utc(const civil_time& utc, const std::string& zone) {
+  // A default civil_second is the beginning of 1970, so the difference is the Unix time.
   const int offset_s = utc_offset_s(zone, to_cctz(utc) - cctz::civil_second());
   return {from_cctz(to_cctz(utc) + offset_s, utc.microsecond), offset_s};
 }

@@ -35,9 +35,11 @@ error malformed(std::string_view problem) {
 
 result<std::vector<part>> parts_of_form(std::string_view body) {
   std::vector<part> out;
+  // We read one field more than the limit, so that `read_documents` sees that it is exceeded.
   while (!body.empty() && out.size() <= max_documents) {
     const auto field = body.substr(0, body.find('&'));
     body.remove_prefix(std::min(field.size() + 1, body.size()));
+    // A field without "=" is a value as a whole, because npos + 1 is 0.
     const auto value = field.substr(std::min(field.find('=') + 1, field.size()));
     const auto plain = text::percent_decoded(value, /*plus_is_space=*/true);
     if (!plain) return malformed("the form is not valid percent-encoded text");
@@ -59,6 +61,7 @@ result<std::vector<part>> parts_of_multipart(std::string_view body) {
     const auto end = body.find(boundary);
     if (end == body.npos) return malformed("the last boundary of the form is missing");
     const auto whole = body.substr(0, end);
+    // An empty line ends the headers of the part. We accept both kinds of line end.
     const auto crlf = whole.find("\r\n\r\n"), lf = whole.find("\n\n");
     const auto head = std::min(crlf, lf);
     if (head == whole.npos) return malformed("a part of the form has no content");

@@ -9,12 +9,15 @@ void elements::add(const text::xml_element& root) { add(root, 0); }
 void elements::add(const text::xml_element& element, std::size_t parent) {
   by_name_[element.name].push_back(all_.size());
   all_.push_back({&element, parent});
+  // This is the index of the element plus 1, as `node::parent` needs it.
   const auto parent_of_children = all_.size();
   for (const auto& each : element.children)
     add(each, parent_of_children);
 }
 
-/// `path`: without the name of the element itself.
+/// Whether the nearest ancestors of an element have the names in `path`, such as
+/// "Head/Routing". The path need not begin at the root, and does not include the element
+/// itself.
 bool elements::is_at(std::size_t index, std::string_view path) const {
   auto parent = all_[index].parent;
   while (!path.empty()) {

@@ -52,6 +52,8 @@ public:
     for (const auto& root : documents.roots)
       head_.add(root);
     keep_values();
+    // We take the first document for the head. If a later one cannot be read, the body is bad,
+    // but a fault in the head takes precedence.
     if (documents.problem && documents.roots.empty())
       return refuse(answer_code::bad_head, documents.problem->context);
     check_head();
@@ -103,6 +105,8 @@ private:
       if (transaction.answer) keep(*transaction.answer);
   }
 
+  /// Refuses the message if one of these elements has another text. A missing element is
+  /// allowed.
   void expect(const configs::translation& texts) {
     for (const auto& [name, text] : texts) {
       const auto found = head_value(name);
@@ -157,6 +161,7 @@ private:
     elements content;
     content.add(*root);
     write_operation(content);
+    // A column can be a path, of which only the last name is compared.
     for (const auto name : content.leaves())
       if (std::none_of(
               out_.transaction_->arguments.begin(), out_.transaction_->arguments.end(),
@@ -173,6 +178,8 @@ private:
       const auto path = std::string_view(rule.column).substr(is_outside ? 1 : 0);
       const auto found = is_outside ? head_.find(path) : content.find(path);
       if (!found) return refuse(answer_code::bad_body, found.error().context);
+      // A rule without a column is a constant. An element that is absent gives null, whatever
+      // the rule says about blank texts.
       auto mapped = rule.column.empty() || *found ? mapped_value(rule, found->value_or(""))
                                                   : std::optional<std::string>();
       if (!mapped)
@@ -260,6 +267,8 @@ std::optional<std::string> exchange::node_value_of(const configs::placeholder& p
         verdict.events.find(std::string_view(placeholder.name).substr(event.size()));
     return at == verdict.events.end() ? std::nullopt : std::optional(at->second);
   }
+  // From here on, only {$content} and {$code} can get a value. They tell the result of a
+  // transaction, and a message that is `busy` or `pending` has none yet.
   if (transaction_ == nullptr || verdict.code == answer_code::busy
       || verdict.code == answer_code::pending)
     return std::nullopt;
@@ -268,6 +277,7 @@ std::optional<std::string> exchange::node_value_of(const configs::placeholder& p
         [&](const auto& each) { return value_of(each, verdict); });
   if (placeholder.name != "$code") return std::nullopt;
   auto at = transaction_->codes.find(verdict.outcome);
+  // "*" is the code for all other failures, so a success must never get it.
   if (at == transaction_->codes.end() && verdict.code != answer_code::done)
     at = transaction_->codes.find("*");
   return at == transaction_->codes.end() ? std::nullopt : std::optional(at->second);

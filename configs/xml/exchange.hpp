@@ -43,7 +43,7 @@ public:
   exchange(mapping_ptr mapping, std::string_view sender, std::string_view content_type,
            std::string_view body);
 
-  /// If the message is no operation.
+  /// Set if the message cannot be turned into an operation. Then `operation` must not be used.
   const std::optional<verdict>& refused() const { return refused_; }
   const contracts::unchecked_operation& operation() const { return operation_; }
   const configs::transaction_rule* transaction() const { return transaction_; }
@@ -54,7 +54,8 @@ public:
 
 private:
   class reader;
-  /// The first one for an event or a returned value that XML cannot carry.
+  /// The name of the first placeholder whose event or returned value has a character that XML
+  /// cannot carry.
   std::optional<std::string> unwritable_placeholder(const verdict& result) const;
   std::optional<std::string> value_of(const configs::placeholder& placeholder,
                                       const verdict& verdict) const;

@@ -34,6 +34,8 @@ verdict verdict_of(const error& refusal) {
 
 verdict verdict_of(const receipt& executed) {
   const auto detail = valid_utf8(executed.detail);
+  // If the contract itself refuses, the detail is the name of its reason, for which the mapping
+  // can have a code.
   const bool has_own_code = executed.result == outcome::refused_by_contract;
   verdict out;
   out.code = executed.ok() ? answer_code::done : answer_code::refused;

@@ -100,6 +100,7 @@ std::string valid_utf8(std::string_view text) {
   if (is_utf8(text)) return std::string(text);
   std::string out;
   while (!text.empty()) {
+    // The next character is the shortest valid prefix, which has at most four bytes.
     std::size_t size = 1;
     while (size < 4 && size < text.size() && !is_utf8(text.substr(0, size)))
       ++size;

@@ -32,6 +32,7 @@ inline std::strong_ordering order_of(bytes_view a, bytes_view b) {
   for (std::uint64_t word_a, word_b; at + 8 <= both; at += 8) {
     std::memcpy(&word_a, a.data() + at, 8);
     std::memcpy(&word_b, b.data() + at, 8);
+    // As big-endian numbers, two words compare as their bytes do.
     if (word_a != word_b) return be64toh(word_a) <=> be64toh(word_b);
   }
   for (; at < both; ++at)

@@ -14,7 +14,7 @@
 #include <utility>
 
 extern "C" {
-#include <sys/pidfd.h> // of glibc 2.36, lacks this for C++
+#include <sys/pidfd.h> // in glibc 2.36, this header has no extern "C" of its own
 }
 
 namespace tallymesh {
@@ -133,6 +133,8 @@ child_process::~child_process() {
 std::optional<child_end> child_process::wait(std::chrono::milliseconds timeout) {
   if (pid_ < 0) return end_;
   if (std::chrono::steady_clock::now() >= deadline_) return finish(child_end::way::too_slow);
+  // WNOWAIT leaves an ended program as a zombie. So no other process can get its id before
+  // `finish` has killed the process group with that id.
   siginfo_t end{};
   const bool has_ended =
       ::waitid(P_PID, pid_, &end, WEXITED | WNOHANG | WNOWAIT) != 0 || end.si_pid != 0;
@@ -167,7 +169,8 @@ child_usage child_process::usage() const {
       const std::size_t number = std::strtoull(rest.c_str(), nullptr, 10);
       if (key == "Threads:") used.threads = number;
       if (key == "VmRSS:") used.resident_bytes = number * 1024;
-      // The first counts system calls, the second also mapped files.
+      // "wchar" counts what system calls have written. "write_bytes" counts what goes to a
+      // disk, also through mapped files. Each misses something, so we take the larger one.
       if (key == "wchar:" || key == "write_bytes:")
         used.written_bytes = std::max(used.written_bytes, number);
     }

@@ -20,6 +20,7 @@ bool digest::is_zero() const {
 static constexpr std::array<std::uint8_t, 16> parts_salt{'t', 'm', '.', 'p',
                                                          'a', 'r', 't', 's'};
 
+/// The names are in the order of `digest_kind`.
 static std::array<std::uint8_t, 16> personalisation(digest_kind kind) {
   static constexpr std::string_view names[] = {
       "tm.genesis",   "tm.batch",    "tm.block",      "tm.execution", "tm.write_set",
@@ -51,6 +52,8 @@ digest plain_sha256(bytes_view raw) {
   const auto tail = raw.last(raw.size() % block_bytes);
   std::array<std::uint8_t, 2 * block_bytes> last;
   const auto bits = htobe64(8 * raw.size());
+  // The tail is followed by the byte 0x80, zeros, and the length in bits. If these do not fit
+  // into its block, they take a second one.
   const auto padded = tail.size() + sizeof bits < block_bytes ? block_bytes : 2 * block_bytes;
   std::memset(&last[tail.size()], 0, block_bytes);
   std::copy_n(tail.data(), tail.size(), last.data());
@@ -61,6 +64,7 @@ digest plain_sha256(bytes_view raw) {
   SHA256_Update(&state, raw.data(), raw.size() - tail.size());
   SHA256_Update(&state, last.data(), padded);
   digest out;
+  // After the padding, the state of the hash is the digest.
   for (std::size_t i = 0; i < std::size(state.h); ++i) {
     const auto word = htobe32(state.h[i]);
     std::memcpy(&out.raw[i * sizeof word], &word, sizeof word);

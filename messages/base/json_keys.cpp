@@ -62,6 +62,8 @@ static std::string without_escapes(std::string_view text) {
 }
 
 std::optional<std::string_view> repeated_key(std::string_view text) {
+  // Each key is compared with the earlier ones of its object. Without a limit, a huge object
+  // would take quadratic time.
   constexpr std::size_t max_keys = 256;
   std::vector<std::string_view> keys; // of all enclosing objects
   std::vector<std::size_t> objects;   // index in `keys` of the first key of each
@@ -77,6 +79,7 @@ std::optional<std::string_view> repeated_key(std::string_view text) {
       while (text[i] != '"')
         i += text[i] == '\\' ? 2 : 1;
       const auto next = text.find_first_not_of(" \t\r\n", i + 1);
+      // A string without a colon after it is a value.
       if (next == text.npos || text[next] != ':') continue;
       const auto spelled = text.substr(start, i - start);
       auto key = spelled;

@@ -26,6 +26,8 @@ constexpr std::size_t max_block_evidence = 4;
 constexpr std::size_t max_justification = 64 + 1;
 constexpr std::size_t max_frame_bytes = 8 * 1024 * 1024;
 constexpr std::size_t max_row_key_bytes = 255;
+/// LMDB allows keys of 511 bytes. This is what remains in the key of an index entry beside the
+/// row key and a prefix of 3 bytes.
 constexpr std::size_t max_ordered_index_key_bytes = 253;
 constexpr std::size_t max_row_bytes = 256 * 1024;
 /// Events of one operation: their number, and the length of their encodings.

@@ -57,7 +57,8 @@ using result = boost::system::result<T, Error>;
 
 inline error make_error(errc code, std::string context) { return {code, std::move(context)}; }
 
-/// Called by `value()` on a result that holds an error: ends the process.
+/// Boost calls a function with this name if `value()` is used on a result that holds an error.
+/// Ours throws nothing, but ends the process.
 [[noreturn]] void throw_exception_from_error(const error& failure,
                                              const boost::source_location&);
 

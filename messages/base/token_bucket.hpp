@@ -24,12 +24,15 @@ public:
   /// debt, by up to `capacity`.
   void charge(std::int64_t amount, std::int64_t now_us) {
     refill(now_us);
+    // Twice the capacity takes a full bucket to the deepest debt. A larger amount would change
+    // nothing, but could overflow.
     const auto cost = std::clamp<std::int64_t>(amount, 0, 2 * capacity_) * scale;
     level_ = std::max(level_ - cost, -capacity_ * scale);
   }
   /// Time until there is a token; 0 if there is one.
   std::int64_t wait_us(std::int64_t now_us) {
     refill(now_us);
+    // In each microsecond, `level_` grows by `per_second_`. The division rounds up.
     return level_ >= scale ? 0 : (scale - level_ + per_second_ - 1) / per_second_;
   }
   bool is_full(std::int64_t now_us) {

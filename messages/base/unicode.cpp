@@ -20,6 +20,9 @@ code_point first_code_point(std::string_view text) {
 }
 
 bool is_unsafe(std::uint32_t code) {
+  // In this order: DEL and the C1 controls; the Arabic letter mark; characters without width
+  // and marks of direction; line and paragraph separators, embeddings and overrides; invisible
+  // operators and isolates; the byte order mark; interlinear annotations.
   static constexpr std::pair<std::uint32_t, std::uint32_t> ranges[] = {
       {0x7F, 0x9F},     {0x61C, 0x61C},   {0x200B, 0x200F}, {0x2028, 0x202E},
       {0x2060, 0x206F}, {0xFEFF, 0xFEFF}, {0xFFF9, 0xFFFB}};

@@ -112,6 +112,8 @@ struct walker {
   }
   [[gnu::always_inline]] bytes_view next_value() {
     const auto* const start = skip(1);
+    // This relies on the order of the kinds: first those of a fixed size, then text and bytes,
+    // which have a length, and last list and map.
     if (*start < std::size(scalar_bytes))
       skip(scalar_bytes[*start]);
     else if (*start < value_kind<value_list>)

@@ -19,7 +19,8 @@ public:
   static encoded_map adopt(shared_bytes encoding);
 
   bytes_view encoding() const;
-  /// The process ends if the map was made of one that cannot be decoded (README.md).
+  /// The constructor does not check its `value_map`. If that breaks a rule of the encoding
+  /// (README.md), for example with unsorted keys, this function ends the process.
   value_map decoded() const;
   /// A map inside this one. `encoding` must lie within this map's.
   encoded_map part(bytes_view encoding) const { return adopt(encoding_.slice(encoding)); }
@@ -40,6 +41,8 @@ void put(encoded_map& map, std::string key, value value);
 /// The index of the alternative in value::holder.
 inline std::size_t kind_of(bytes_view encoded) { return encoded[0]; }
 
+/// The index of T among the alternatives of value::holder, which is the first byte of an
+/// encoded T.
 template <class T, class Holder = value::holder>
 constexpr std::size_t value_kind = SIZE_MAX;
 template <class T, class... Ts>
@@ -54,7 +57,7 @@ bool holds(bytes_view encoded) {
   return !encoded.empty() && kind_of(encoded) == value_kind<T>;
 }
 
-/// What follows the kind of a null, a bool, an int64 and a decimal.
+/// By kind: the number of bytes that follow the kind of a null, a bool, an int64 and a decimal.
 inline constexpr std::size_t scalar_bytes[] = {0, 1, 8, 8 + 1};
 
 /// An int64, or the units of a decimal.
@@ -63,7 +66,7 @@ inline std::int64_t integer_of(bytes_view encoded) {
 }
 inline decimal decimal_of(bytes_view encoded) { return {integer_of(encoded), encoded[1 + 8]}; }
 inline bool flag_of(bytes_view encoded) { return encoded[1] != 0; }
-/// Of a text or bytes their length, of a list or a map the number of elements.
+/// The length of a text or of bytes; for a list or a map, the number of elements.
 inline std::uint32_t length_of(bytes_view encoded) {
   return read_little_endian<std::uint32_t>(encoded.data() + 1);
 }

@@ -99,6 +99,7 @@ public:
   }
   bytes_view rest() const { return in_; }
   bytes_view raw(std::size_t size) {
+    // Reserved bytes belong to elements that are still to come, so this one cannot have them.
     if (size > in_.size() - reserved_) fail_truncated();
     const auto part = in_.first(size);
     in_ = in_.subspan(size);

@@ -20,6 +20,7 @@ struct decimal {
   /// Reads "12.5", "-3" or "+0.05". Empty if the scale cannot represent it exactly: "1.50" fits
   /// scale 1, "1.55" does not.
   static std::optional<decimal> from_text(std::string_view text, std::uint8_t scale);
+  /// Compares the members. This is the numeric order only for decimals with the same scale.
   auto operator<=>(const decimal&) const = default;
 };
 

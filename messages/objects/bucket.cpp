@@ -1,3 +1,4 @@
+// The object store for an S3 bucket. It sends the requests with libcurl, which also signs them.
 #include "messages/base/ascii.hpp"
 #include "messages/base/digest.hpp"
 #include "messages/objects/backends.hpp"
@@ -83,6 +84,8 @@ struct s3_response {
   std::string error_code() const {
     const auto root = text::parse_xml(as_text(body));
     const auto code = root ? child_text(*root, "Code") : "";
+    // The code goes into our errors. `is_object_name` serves only to exclude unusual
+    // characters.
     return code.size() <= 64 && is_object_name(code) ? code : "";
   }
   bool says_slow_down() const {
@@ -111,6 +114,7 @@ struct s3_transfer {
     const auto limit =
         response.is_success() ? self.request.max_response_bytes : max_error_bytes;
     response.is_truncated = response.body.size() + size > limit;
+    // Returning 0 makes libcurl abort the transfer.
     if (response.is_truncated) return 0;
     response.body.insert(response.body.end(), data, data + size);
     return size;
@@ -137,6 +141,7 @@ struct s3_transfer {
     if (request.method == s3_request::verb::put) {
       curl_slist_append(headers.get(), "Content-Type: application/octet-stream");
       curl_easy_setopt(handle, CURLOPT_CUSTOMREQUEST, "PUT");
+      // Empty content can have a null pointer, for which libcurl would read standard input.
       curl_easy_setopt(handle, CURLOPT_POSTFIELDS,
                        request.content.empty() ? "" : as_text(request.content).data());
       curl_easy_setopt(handle, CURLOPT_POSTFIELDSIZE_LARGE,
@@ -145,6 +150,8 @@ struct s3_transfer {
     const auto code = is_cancelled ? CURLE_ABORTED_BY_CALLBACK : curl_easy_perform(handle);
     curl_easy_getinfo(handle, CURLINFO_RESPONSE_CODE, &response.status);
     curl_easy_reset(handle); // keeps the connection
+    // If `on_write` has aborted the transfer, the network has not failed. The caller gets the
+    // response, and decides what its length means.
     return response.is_truncated ? CURLE_OK : code;
   }
 };
@@ -186,6 +193,8 @@ public:
     if (response.status == range_not_satisfiable
         || (!response.is_truncated && response.body.size() < size))
       return failure(errc::damaged, name, "the object is too short");
+    // A server without ranges sends the whole object. We accept that only if the range is the
+    // whole object, too.
     if (response.is_truncated || (response.status != partial_content && offset > 0))
       return failure(errc::storage, name, "the server does not support ranges");
     return std::move(response.body);
@@ -204,6 +213,7 @@ public:
     for (std::size_t pages = 0, total_bytes = 0;
          pages < max_listing_pages && total_bytes < max_listing_total_bytes; ++pages) {
       TALLYMESH_TRY(const auto page, list_page(prefix, token));
+      // Only the children <Contents> have a key. For the others it is empty, which is no name.
       for (const auto& entry : page.children) {
         const auto key = child_text(entry, "Key");
         total_bytes += sizeof key + key.size();

@@ -1,3 +1,5 @@
+// The object store for a directory. An object is a file, which is written under a temporary
+// name, synced, and then renamed, so that readers never see a part of it.
 #include "messages/base/file_descriptor.hpp"
 #include "messages/objects/backends.hpp"
 
@@ -55,7 +57,8 @@ result<void> write_and_rename(const fs::path& temporary, const fs::path& path,
 
 result<void> remove_durably(const fs::path& path) {
   if (::unlink(path.c_str()) != 0 && errno != ENOENT) return file_error("remove", path);
-  // Also if it was absent: an earlier process may have ended before its sync.
+  // We sync the directory even if the file was absent, because an earlier process may have
+  // removed it and ended before its sync. Only a missing directory cannot be synced.
   if (::access(path.parent_path().c_str(), F_OK) != 0) return {};
   return sync_directory(path.parent_path());
 }
@@ -111,7 +114,8 @@ public:
       ::unlink(temporary.c_str());
       return written;
     }
-    // Up to the root, because the creator of a directory may not have synced it yet.
+    // We sync all directories up to the root. Another thread may have just created one of them,
+    // and not have synced its parent yet.
     for (fs::path part = name; !part.empty(); part = part.parent_path()) {
       TALLYMESH_CHECK(sync_directory(root_ / part.parent_path()));
     }

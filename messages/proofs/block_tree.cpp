@@ -50,7 +50,8 @@ private:
 };
 
 /// The salts of one use for a whole block: a ChaCha20 key stream, with the block's salt as its
-/// key. That is several times faster than a hash for each salt.
+/// key. That is several times faster than a hash for each salt. `use` is the number of a
+/// `block_tree::salt_use`; it is part of the nonce, so each use gets another stream.
 bytes salt_stream(const execution& executed, std::uint8_t use, std::size_t count) {
   std::array<std::uint8_t, crypto_stream_chacha20_ietf_NONCEBYTES> nonce{use};
   write_little_endian(&nonce[4], executed.height);
@@ -61,6 +62,8 @@ bytes salt_stream(const execution& executed, std::uint8_t use, std::size_t count
   return stream;
 }
 
+/// An erased row leaves its digest behind, so the tree is the same before and after an erasure.
+/// None if there is no row.
 std::optional<digest> digest_of_row(const std::optional<shared_bytes>& row,
                                     const std::optional<digest>& erased) {
   return row ? row_digest(*row) : erased;
@@ -70,6 +73,8 @@ std::optional<digest> digest_of_events(const receipt& listed) {
   return listed.events.empty() ? listed.events_erased : events_digest(listed.events);
 }
 
+/// The inclusion path of the leaves `shown` in the tree over `all`. It needs only their
+/// indexes.
 std::vector<digest> path_among(std::span<const digest> all, std::span<const known_leaf> shown) {
   return inclusion_path(shown, all.size(), [&](std::uint64_t first, std::uint64_t end) {
     return tree_root(all.subspan(first, end - first));
@@ -107,6 +112,7 @@ std::optional<digest> receipt_hash_of(const operation_proof& proof) {
 
 digest log_entry::leaf_hash() const { return part_hasher().leaf(*this); }
 
+/// The digest of the arguments must cover the same bytes as `erased_arguments::content`.
 digest shown_request::id() const {
   encoding_writer erasable; // the arguments are not decoded, and can be invalid
   erasable(operation_salt, author_signature);

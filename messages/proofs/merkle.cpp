@@ -66,6 +66,7 @@ std::optional<digest> root_from_path(std::span<const known_leaf> leaves, std::ui
       || std::ranges::adjacent_find(leaves, std::greater_equal(), &known_leaf::index)
              != leaves.end())
     return std::nullopt;
+  // If the path is too short, the walk goes on with zeros, and the count refuses it afterwards.
   std::size_t needed = 0;
   const auto next = [&](std::uint64_t, std::uint64_t) {
     ++needed;

@@ -17,6 +17,7 @@ namespace {
 
 constexpr std::string_view signature_start = "\xE2\x80\x94 "; // an em dash
 constexpr std::size_t key_id_bytes = 4;
+/// The number of leaves is a 64-bit height, so no tree is deeper.
 constexpr std::size_t max_log_path = 64;
 
 /// The content of the line "extra": the block's proof, and the encoded handovers.
@@ -76,6 +77,7 @@ private:
     return text.substr(text.rfind(' ') + 1);
   }
 
+  /// Zero if the text is no digest. Such a proof fails when its text is written again.
   static digest digest_in(std::string_view text) {
     digest out;
     if (const auto raw = from_base64(text); raw && raw->size() == out.raw.size())
@@ -98,6 +100,8 @@ private:
     return {};
   }
 
+  /// `read_handovers` verifies the handovers from genesis on. It takes the format of the file
+  /// `epochs`, so we convert them to that.
   result<void> read_voters(const std::vector<bytes>& encoded) {
     std::string lines;
     for (const auto& each : encoded)
@@ -192,6 +196,7 @@ result<proof> verify_proof(std::string_view text, const trust_root& mesh) {
   if (!is_signed_by_leaders(content, mesh))
     return invalid_proof("a handover lacks the signature of its leader", errc::bad_signature);
   TALLYMESH_CHECK(verify_head(content.head, signers_of(content, mesh), mesh.chain));
+  // Heights begin at 1, and the indexes of leaves at 0.
   const known_leaf entry{content.block.entry.height - 1, content.block.entry.leaf_hash()};
   if (root_from_path({&entry, 1}, content.head.height, content.log_path) != content.head.root)
     return invalid_proof("its block is not in the log that the voters have signed",

@@ -44,6 +44,7 @@ std::size_t id_hash::operator()(const operation_id& id, const account_id& author
       name_word = name_word << 8 | byte;
     sum += key[before_name + i / 8] * name_word;
   }
+  // In multilinear hashing, only the upper half of the sum is well distributed.
   return static_cast<std::size_t>(sum >> 64);
 }
 
@@ -77,6 +78,8 @@ public:
     const std::size_t arguments_bytes = summary.arguments.size_bytes;
     if (arguments_bytes < min_arguments_bytes)
       throw malformed_bytes{"the stated length of erased arguments is impossible"};
+    // The size of the operation as it was signed. The 1 is the flag that says whether it is
+    // erased.
     const auto full = summary.head.size() + 1 + before_arguments_bytes
                       + (summary.arguments.is_signed ? sizeof(signature) : 0) + arguments_bytes;
     if (full > limits::max_operation_bytes)
@@ -139,7 +142,9 @@ sealed_batch write_batch(batch content) {
     ends.push_back(out.size());
   }
   batch.body = shared_bytes(out.written());
-  // Like a decoded batch, it keeps no other buffer. The arguments end each operation.
+  // The arguments still have buffers of their own. We replace them by slices of the body, as in
+  // a decoded batch, so that they are not in memory twice. They are the last member in the
+  // encoding of their operation.
   for (std::size_t i = 0; i < ends.size(); ++i)
     if (auto& each = content.operations[i]; !each.erased)
       each.arguments = encoded_map::adopt(batch.body.slice(

@@ -120,7 +120,8 @@ result<batch_ptr> open_batch(shared_bytes body, const signature& signed_by);
 /// The same batch without the arguments of the operations at `places` (indexes from 0, in any
 /// order). Id and signature stay the same.
 batch_ptr erase_arguments(const sealed_batch& original, std::span<const std::uint32_t> places);
-/// With the arguments that one of two copies of a batch still has.
+/// Combines two copies of one batch. The result has the arguments that either of them still
+/// has.
 batch_ptr merge_erased(const sealed_batch& one, const sealed_batch& other);
 
 } // namespace tallymesh

@@ -41,6 +41,8 @@ credentials voter_set::verifier(const digest& chain) const {
           }};
 }
 
+/// Checks only the form of `next`: its epoch, its limits, and that the numbers of its voters
+/// are strictly ascending and below `lanes`.
 static bool can_follow(const voter_set& next, const voter_set& before) {
   const auto& all = next.voters;
   return next.epoch == before.epoch + 1 && !all.empty() && all.size() <= limits::max_nodes
@@ -70,6 +72,8 @@ result<recovery_plan> recovery_plan::open(bytes body) {
   if (!content.is_recovery() || content.is_flush() || !content.cut.empty())
     return make_error(errc::malformed, "not a recovery block");
   TALLYMESH_TRY(auto terms, decode<recovery_terms>(content.closes->recovery));
+  // The earlier voter set is unknown here, except for its epoch. `verify` compares with the
+  // real one.
   if (!can_follow(terms.next, {.epoch = content.epoch}) || !terms.next.find(terms.source)
       || terms.next.id() != content.closes->next || terms.final_height >= content.height
       || terms.prepared_ms < 0 || terms.prepared_ms > max_prepared_ms
@@ -91,6 +95,7 @@ const recovery_plan* find_plan(std::span<const recovery_plan> accepted, std::uin
 bool departs_from(std::span<const recovery_plan> accepted, const sealed_block& final_block) {
   const auto* plan = find_plan(accepted, final_block.content.epoch);
   if (!plan) return final_block.content.is_recovery();
+  // The plan's block is the only one that may close this epoch, or lie above the base.
   return (final_block.content.closes || final_block.content.height > plan->base_height())
          && final_block.id != plan->block->id;
 }
@@ -117,6 +122,8 @@ result<void> verify(const handover& ended, const voter_set& before, const digest
                       "expected the voters of epoch " + std::to_string(before.epoch + 1));
   if (!blocks.empty() && blocks[0]->content.is_recovery())
     return verify_consent(ended, before, accepted);
+  // S23.3: the proof is the closing block, perhaps followed by one flush block that names it.
+  // Both must name the next voters, and the finalization is for the last of them.
   const auto next = ended.next.id();
   if (blocks.empty() || blocks.size() > 2 || blocks[0]->content.closes != closing{next, {}}
       || (blocks.size() == 2 && blocks[1]->content.closes != closing{next, blocks[0]->id}))
@@ -127,6 +134,7 @@ result<void> verify(const handover& ended, const voter_set& before, const digest
 }
 
 bool departs_from(std::span<const handover> trusted, const sealed_block& final_block) {
+  // `end` is the handover that ends the block's epoch, if `trusted` reaches that far.
   const auto end = std::ranges::partition_point(trusted, [&](const handover& each) {
     return each.next.epoch <= final_block.content.epoch;
   });
@@ -137,6 +145,8 @@ bool departs_from(std::span<const handover> trusted, const sealed_block& final_b
 
 std::uint32_t first_epoch_of(node_index node, const public_key& link_key,
                              const voter_set& first, std::span<const handover> ended) {
+  // A voter set can have the new link key together with the vote key of the epoch before. That
+  // vote key was offered with an earlier link key, so such an epoch does not count.
   const auto* before = first.find(node);
   if (before && before->link_key == link_key) return first.epoch;
   for (const auto& each : ended) {
@@ -164,6 +174,8 @@ static result<handover> read_handover(std::string_view line, const voter_set& be
   if (!raw) return make_error(errc::malformed, "expected hexadecimal digits");
   TALLYMESH_TRY(auto ended, decode<handover>(*raw));
   TALLYMESH_CHECK(verify(ended, before, chain, accepted));
+  // A handover can have valid signatures, and still belong to the part of the chain that a
+  // recovery has given up.
   if (departs_from(accepted, *ended.proof.blocks[0]))
     return make_error(errc::forbidden,
                       "epoch " + std::to_string(ended.next.epoch)

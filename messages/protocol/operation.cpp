@@ -43,6 +43,7 @@ bytes_view part_of(const encoded_map& arguments) {
 
 std::vector<operation_step> transaction_steps(const encoded_map& arguments) {
   const map_view entries(arguments);
+  // We count the arguments that are valid. If the map has more, one is unknown or malformed.
   std::size_t expected_entries = 1; // "steps"
   if (!part_of(arguments).empty()) ++expected_entries;
   if (order_size(arguments) > 0) ++expected_entries;
@@ -53,6 +54,7 @@ std::vector<operation_step> transaction_steps(const encoded_map& arguments) {
     const auto step = take_value(rest);
     if (!holds<value_list>(step) || length_of(step) != 3) return {};
     auto parts = content_of(step);
+    // After these two, `parts` is the third element: the arguments.
     const auto contract = take_value(parts), action = take_value(parts);
     if (!holds<std::string>(contract) || !holds<std::string>(action)
         || !holds<value_map>(parts))

@@ -100,6 +100,8 @@ struct operation {
 
   template <class Archive>
   void serialize(Archive& a) {
+    // This function both encodes and decodes. Decoding overwrites `is_erased`, and then must
+    // create `erased` before it can read into it.
     bool is_erased = erased.has_value();
     a(id, contract, action, author, valid_until_ms, home, carried, is_erased);
     if (is_erased)

@@ -42,6 +42,7 @@ constexpr peer_actor receiver_of = consensus_message<Message>  ? peer_actor::con
 /// `kind`: the index of a type in wire_message, which is a frame's first byte. Nothing if it is
 /// invalid.
 inline std::optional<peer_actor> receiver_of_kind(std::size_t kind) {
+  // A table with the receiver of each alternative of wire_message, built at compile time.
   static constexpr auto receivers =
       []<class... Messages>(std::type_identity<std::variant<Messages...>>) {
         return std::array{receiver_of<Messages>...};

@@ -101,6 +101,7 @@ std::vector<ordered_row> order_of(const encoded_map& arguments,
     if (added.step >= steps.size()) return {};
     ++rows[added.step];
   }
+  // The order must name a set once for each of its rows, and any other step once.
   for (std::size_t i = 0; i < steps.size(); ++i)
     if (rows[i] != std::max<std::size_t>(set_size(steps[i].action, steps[i].arguments), 1))
       return {};
@@ -118,6 +119,7 @@ bool is_end(bytes_view ends, std::size_t change) {
 
 std::optional<row_set> row_set_of(std::string_view action, const encoded_map& arguments) {
   if (set_size(action, arguments) == 0) return std::nullopt;
+  // The cursor only moves forward, so we must take the arguments in the order of their names.
   map_view::cursor next{map_view(arguments)};
   const auto atomic = next.take("atomic"), expect = next.take("expect");
   const auto fields = action == "store" ? next.take("fields") : bytes_view();
@@ -147,6 +149,8 @@ std::optional<row_set> row_set_of(std::string_view action, const encoded_map& ar
       return std::nullopt;
     set.fields.push_back(as_text(content_of(name)));
   }
+  // A map stands for a row that the gateway has refused. A delete has no `fields`, so the
+  // length of its keys is not checked here.
   const auto is_valid = [&](bytes_view row) {
     return holds<value_map>(row)
            || (holds<value_list>(row)

@@ -6,6 +6,8 @@
 
 namespace tallymesh {
 
+// The general `min_encoded_bytes` encodes a default-constructed element. That is impossible for
+// these types, whose default has a null pointer.
 template <>
 std::size_t min_encoded_bytes<batch_ptr>() {
   return 4 + 64; // an empty body and a signature
@@ -16,7 +18,7 @@ std::size_t min_encoded_bytes<block_ptr>() {
 }
 template <>
 std::size_t min_encoded_bytes<proven_blocks::entry>() {
-  return min_encoded_bytes<block_ptr>() + 4 + 4;
+  return min_encoded_bytes<block_ptr>() + 4 + 4; // an empty execution, and no batches
 }
 
 // Batches and blocks are sent as the exact bytes that were signed.
@@ -146,6 +148,7 @@ static result<void> check_form(const fetched_checkpoints& message) {
   if (!message.lacking) return {};
   if (message.lacking->size() > max_lacking_ranges)
     return make_error(errc::too_large, "more than 16 ranges of blocks");
+  // No block has the height 0, so this also refuses a first range that begins there.
   block_height end = 0;
   for (const auto& [first, last] : *message.lacking) {
     if (first <= end || last < first || last > INT64_MAX)

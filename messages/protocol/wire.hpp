@@ -55,10 +55,11 @@ struct proposal {
   }
 };
 struct status {
-  view_number frontier = 0;
+  view_number frontier = 0; ///< the sender's current view (S5)
   view_number finalized_view = 0;
+  /// The height that the sender has executed, which can be below that of its last final block.
   block_height finalized_height = 0;
-  bool pending = false;
+  bool pending = false;         ///< the sender has work (S14)
   bool votes = true;            ///< the sender is a voter and has its vote key (S16.7)
   block_height head_height = 0; ///< of its newest head of this epoch (S37.5)
   bool declines = false;        ///< the sender asks the others to skip its views (S13.2)
@@ -266,7 +267,8 @@ static_assert(
     std::is_same_v<std::variant_alternative_t<carry_kind, wire_message>, carry_request>);
 
 /// True for the requests for blocks, batches and executions, and their answers. Any two nodes
-/// exchange them, whatever their roles and epochs (S26).
+/// exchange them, whatever their roles and epochs (S26). It is false for the messages of the
+/// actor `history`.
 bool is_about_history(const wire_message& message);
 
 /// S28.5: the longest frame of this kind that an observer needs. Except for forwarded batches,

@@ -23,6 +23,7 @@ std::size_t converter::convert(std::string_view input, bool at_end, std::string&
   std::size_t left = input.size();
   std::size_t used = out.size();
   while (left > 0) {
+    // This size is a guess. If it is too small, iconv reports E2BIG, and the loop goes on.
     out.resize(used + 2 * left + 16);
     char* to = out.data() + used;
     std::size_t room = out.size() - used;
@@ -30,6 +31,7 @@ std::size_t converter::convert(std::string_view input, bool at_end, std::string&
     const int why = errno;
     used = out.size() - room;
     if (done != static_cast<std::size_t>(-1) || why == E2BIG) continue;
+    // EINVAL means that the input ends inside a character.
     if (why == EINVAL && !at_end) break;
     ++invalid_bytes_;
     out.resize(used);

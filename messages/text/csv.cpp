@@ -73,6 +73,7 @@ result<void> csv_reader::read_format() {
   bool quoted = false;
   std::size_t end = 0;
   for (;; ++end) {
+    // We keep three bytes ahead, because the longest usual line end is "\r\r\n".
     while (!at_end_ && text_.ahead().size() < end + 3) {
       TALLYMESH_TRY(const bool more, text_.more());
       at_end_ = !more;
@@ -93,6 +94,7 @@ result<void> csv_reader::read_format() {
   constexpr std::string_view declaration = "sep=";
   if (text.starts_with(declaration) && end == declaration.size() + 1) {
     separator_ = text[declaration.size()];
+    // The line end stays. `next` counts it, and skips it as a blank line.
     text_.skip(end);
   } else {
     auto commonest = std::max_element(counts.begin(), counts.begin() + usual);
@@ -136,6 +138,7 @@ result<bool> csv_reader::next(text_row& out) {
       at_end_ = !more;
       continue;
     }
+    // Even a blank line has its line end, so only the end of the file has no bytes.
     if (size == 0) return false;
     const auto row = text_.ahead().substr(0, size);
     line_ += static_cast<std::size_t>(std::count(row.begin(), row.end(), line_end_));
@@ -152,7 +155,8 @@ result<bool> csv_reader::next(text_row& out) {
 
 void csv_reader::check(text_row& row) const {
   if (!row.problem.empty()) return;
-  // Spreadsheets write empty cells after the last column.
+  // Spreadsheets write empty cells after the last column. While the header itself is read,
+  // `columns_` is still empty.
   while (row.cells.size() > std::max<std::size_t>(1, columns_.size())
          && row.cells.back().empty())
     row.cells.pop_back();
@@ -189,6 +193,7 @@ std::size_t csv_reader::parse_quoted(std::string_view text, std::size_t opening_
   std::string* joined = nullptr; // the cell, if it contains quotes
   for (auto start = opening_quote + 1;;) {
     const auto quote = text.find('"', start);
+    // A quote at the end of the block may be the first of a doubled one, so we need more text.
     if ((quote == text.npos || quote + 1 == text.size()) && !at_end_) return incomplete;
     if (quote == text.npos) {
       note(out, "missing closing quote");

@@ -17,7 +17,7 @@ std::string duration_text(std::chrono::milliseconds duration) {
   else if (ms < 48 * 3'600'000)
     std::snprintf(text, sizeof text, "%lld h %lld min", static_cast<long long>(ms / 3'600'000),
                   static_cast<long long>(ms / 60'000 % 60));
-  else
+  else // half a day is added in order to round to the nearest day
     std::snprintf(text, sizeof text, "%lld days",
                   static_cast<long long>((ms + 43'200'000) / 86'400'000));
   return text;

@@ -115,7 +115,8 @@ void take_sample(std::string& sample, std::string_view text) {
   if (!sample.empty()) return;
   for (std::size_t i = 0; i < text.size(); ++i) {
     if (!is_high(text[i])) continue;
-    // Up to the next byte of ASCII that cannot be the second one of a character.
+    // In GB18030 and Big5, the second byte of a character can be ASCII from "@" on. So the
+    // sample ends only at a byte below that.
     auto end = i;
     while (end < text.size() && end - i < max_sample_bytes
            && (is_high(text[end]) || text[end] >= '@'))
@@ -138,6 +139,7 @@ result<survey> survey_of(const byte_source& file) {
       if (!findings.is_surely_utf8) detect_utf8_letters(findings, whole);
       rest.erase(0, whole.size());
     }
+    // These counts are needed only while the file may have another encoding than UTF-8.
     if (!findings.is_surely_utf8 || !findings.is_utf8) {
       findings.gb18030.add(block);
       findings.big5.add(block);
@@ -227,6 +229,8 @@ result<recognised_encoding> recognise_encoding(const byte_source& file) {
   constexpr double likely = 0.7;
   const double gb18030 = findings.gb18030.share(), big5 = findings.big5.share();
   if (findings.is_utf8) {
+    // Without a sample, the file is pure ASCII. Otherwise it can be GB18030 that is valid UTF-8
+    // by chance, so we ask if it also reads as everyday Chinese.
     if (findings.sample.empty() || findings.is_surely_utf8 || gb18030 < likely)
       return recognised_encoding{std::string(utf8), 0};
     return unclear(findings.sample, std::string(utf8), "GB18030");
@@ -282,6 +286,8 @@ result<std::string> encoded(std::string_view text, const std::string& encoding) 
   char *from = const_cast<char*>(text.data()), *to = out.data();
   std::size_t left = text.size(), room = out.size();
   if (::iconv(descriptor, &from, &left, &to, &room) == static_cast<std::size_t>(-1)) {
+    // iconv has stopped at the character that the encoding lacks. It ends before the next byte
+    // that is no continuation byte of UTF-8.
     const auto rest = text.substr(text.size() - left);
     const auto end = std::find_if(rest.begin() + 1, rest.end(), [](char c) {
       return (static_cast<unsigned char>(c) & 0xC0) != 0x80;

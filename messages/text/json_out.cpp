@@ -44,6 +44,7 @@ static void append_text(std::string& out, bool after_comma, std::string_view tex
     if (is_key) out += ':';
     return;
   }
+  // We always write ,"text": and then append only the part that is needed.
   buffer[0] = ',';
   buffer[1] = '"';
   auto* const end = std::copy_n(text.data(), text.size(), &buffer[2]);

@@ -73,6 +73,7 @@ byte_source standard_input() {
 }
 
 result<std::string> seekable_path(const std::string& file) {
+  // A pipe can be read only once, so a later call must get the same copy.
   static std::map<std::string, std::string> copies;
   if (const auto found = copies.find(file); found != copies.end()) return found->second;
   const bool is_input = file == "-";
@@ -148,6 +149,8 @@ result<bool> text_stream::more() {
                  read_bytes.error().reason};
   offset_ += *read_bytes;
   if (!to_utf8_) return *read_bytes > 0;
+  // At the end of the file, `raw_` can still have bytes, such as half a character. Converting
+  // them adds text, so we return true once more.
   const bool had_rest = !raw_.empty();
   const bool at_end = *read_bytes == 0;
   raw_.erase(0, to_utf8_->convert(raw_, at_end, text_));

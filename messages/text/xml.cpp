@@ -48,6 +48,7 @@ std::string_view encoding_of(std::string_view& document, std::string_view charse
       document.remove_prefix(mark.size());
       return name;
     }
+  // Without a mark, UTF-16 shows in the zero byte beside the "<" with which a document begins.
   if (document.starts_with(std::string_view("<\0", 2))) return "UTF-16LE";
   if (document.starts_with(std::string_view("\0<", 2))) return "UTF-16BE";
   if (!charset.empty()) return charset;
@@ -90,6 +91,8 @@ public:
       if (refusal_) return *refusal_;
       if (!is_parsed) return at_line(errc::malformed, parser_.problem());
       if (at_end) return std::move(root_);
+      // expat holds back a tag or a comment until it has seen its end. So what we have fed, and
+      // it has not parsed yet, is the beginning of one.
       if (at + block.size() > parser_.parsed_bytes() + max_tag_bytes)
         return at_line(errc::too_large, "a tag or a comment is longer than 16 KiB");
     }
@@ -180,7 +183,9 @@ result<xml_element> parse_xml(std::string_view document, std::string_view charse
                       "the XML has more than " + std::to_string(limits.bytes) + " bytes");
   std::string converted_text;
   TALLYMESH_TRY(const auto converted, to_utf8(document, charset, converted_text));
-  // After these bytes, expat would read UTF-16 itself, and it accepts unpaired surrogates.
+  // If one of these bytes is among the first two, expat reads the text as UTF-16, although we
+  // name UTF-8. It would then accept unpaired surrogates. No document in UTF-8 begins like
+  // that.
   if (converted.substr(0, 2).find_first_of(std::string_view("\0\xFE\xFF", 3)) != converted.npos)
     return make_error(errc::malformed, "the XML is not in the encoding that it names");
   return tree_builder(limits).parse(converted);
