@@ -60,6 +60,8 @@ bool reader::missing(std::string_view key) {
   return inside(key);
 }
 
+/// While a failure returns through the nested calls of `read`, each of them puts its key in
+/// front. That builds the JSON pointer only if it is needed.
 bool reader::inside(std::string_view key) {
   constexpr std::size_t max_key_bytes = 64;
   pointer_.insert(0, "/" + valid_utf8(key.substr(0, max_key_bytes)));

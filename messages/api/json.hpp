@@ -160,6 +160,8 @@ private:
     return is_valid ? *is_valid : expected("an object with a known status");
   }
 
+  /// The members of a `dynamic` are declared by a contract, so we check only whether it is an
+  /// array or an object. A `value` can be anything. The second parameter only gives the type.
   template <class Typed>
   bool has_shape(const boost::json::value& source, const Typed&) {
     if constexpr (may_be_null<Typed>)

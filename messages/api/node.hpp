@@ -115,12 +115,12 @@ BOOST_DESCRIBE_STRUCT(mesh_health::peer, (),
 BOOST_DESCRIBE_STRUCT(mesh_health, (health),
                       (height, last_block_ms, nodes, mesh_version, upgrade))
 
-/// Unknown values are left out.
 struct block_range {
   std::int64_t first = 0, last = 0;
 };
 BOOST_DESCRIBE_STRUCT(block_range, (), (first, last))
 
+/// Unknown values are left out.
 struct mesh_member {
   std::string node;
   std::int64_t number = 0;

@@ -41,6 +41,7 @@ bool join_parts(api::audit_entry& later, api::audit_entry& earlier) {
         entry.decrypted ? entry.decrypted->fields : std::vector<std::string>());
   };
   constexpr std::int64_t max_gap_ms = 60'000; // a stream can last for days
+  // An entry that continues an earlier one counts no request of its own.
   if (later.requests > 0 || later.time_ms - earlier.time_ms > max_gap_ms
       || request_of(later) != request_of(earlier))
     return false;
@@ -60,7 +61,8 @@ public:
   entry_search(const filter& criteria, std::size_t limit) : filter_(criteria), limit_(limit) {
     for (const auto& text : {criteria.key, criteria.table, criteria.account, criteria.kind})
       if (text) {
-        // Without its closing quote, the name of an account also matches "name@party".
+        // A needle is the text as JSON, as a line has it. We drop its closing quote, so that
+        // the name of an account also matches "name@party".
         auto needle = api::to_json(*text);
         needle.pop_back();
         needles_.push_back(std::move(needle));
@@ -82,6 +84,8 @@ public:
     text = text.substr(0, text.rfind('\n') + 1);
     while (!text.empty() && !is_full()) {
       const auto start = text.substr(0, text.size() - 1).rfind('\n') + 1;
+      // We leave the first line for the next read. But if it fills all of `text`, that read
+      // would be the same as this one and the search would never end, so we take it.
       if (start == 0 && !is_file_start && text.size() < size) break;
       add_if_wanted(text.substr(start));
       text = text.substr(0, start);
@@ -99,6 +103,7 @@ private:
     if (!entry || !matches(*entry)) return;
     if (filter_.key) entry->decrypted->keys = {*filter_.key};
     page_bytes_ += line.size();
+    // With a key, each entry is one decryption of that row, so we do not join entries.
     if (filter_.key || page.entries.empty() || !join_parts(page.entries.back(), *entry))
       page.entries.push_back(std::move(*entry));
   }
@@ -178,6 +183,7 @@ result<std::string> read_span(const std::filesystem::path& directory, std::strin
     const auto count = ::pread(file.get(), text.data() + done, text.size() - done,
                                static_cast<off_t>(start + done));
     if (count < 0) return failure();
+    // The file has become shorter since fstat. The smaller size also ends the loop.
     if (count == 0) text.resize(done);
     done += static_cast<std::size_t>(count);
   }
@@ -253,6 +259,8 @@ static void verify_times(std::string_view text, const anchor& recorded,
   constexpr std::int64_t max_lead_ms = 3'600'000;
   for (auto number = recorded.first_line; const auto line = take_line(text); ++number) {
     const auto entry = parse_entry(*line);
+    // An entry cannot be newer than its anchor. One that cannot be parsed has no time, and
+    // counts as verified, because its bytes match the anchor.
     const auto time_ms =
         entry ? std::min(entry->time_ms, recorded.recorded_ms) : recorded.recorded_ms;
     if (file_name_at(time_ms + max_lead_ms) < recorded.file && entry)

@@ -7,6 +7,7 @@ namespace tallymesh {
 
 digest part_digest(const checkpoint_part& part) {
   encoding_writer out;
+  // The number of the alternative comes first, so parts of different kinds never hash the same.
   out.length(part.index());
   const overload add{[&](const handover& ended) {
                        out(ended.next);

@@ -25,6 +25,9 @@ struct client_connection::state : std::enable_shared_from_this<state> {
     error_code ignored;
     if (wire) wire->socket().close(ignored);
   }
+  /// When the time is up, we close the socket, which makes the pending operation fail. A timer
+  /// that has already expired cannot be cancelled, so its handler can run after its step has
+  /// ended. It then must not close the connection, which is why it compares `step`.
   void must_end_within(std::chrono::milliseconds timeout) {
     deadline.expires_after(timeout);
     deadline.async_wait([weak = weak_from_this(), waited_for = step](error_code cancelled) {
@@ -49,7 +52,9 @@ struct client_connection::state : std::enable_shared_from_this<state> {
   void expect_response() {
     parser.emplace();
     parser->header_limit(max_unparsed_bytes);
-    parser->body_limit(UINT64_MAX); // until the head is there, or Beast would drop it
+    // Beast checks Content-Length against this limit while it parses the head, and would then
+    // fail without giving us the status. So parse_some sets the real limit after the head.
+    parser->body_limit(UINT64_MAX);
   }
   /// Parses at most the head, or a part of the body.
   error_code parse_some() {
@@ -57,6 +62,7 @@ struct client_connection::state : std::enable_shared_from_this<state> {
     error_code failure;
     buffer.consume(parser->put(buffer.data(), failure));
     if (failure || had_head || !parser->is_header_done()) return failure;
+    // An interim response is followed by the real one, except for 101 (Switching Protocols).
     if (const auto status = parser->get().result_int(); status / 100 == 1 && status != 101) {
       expect_response();
       return {};
@@ -73,6 +79,8 @@ struct client_connection::state : std::enable_shared_from_this<state> {
     wire->read_some(buffer.prepare(64 * 1024), [this, done = std::move(done)](
                                                    error_code failure, std::size_t count) {
       buffer.commit(count);
+      // A body without a length ends with the connection, and put_eof then clears `failure`. If
+      // the response was cut off instead, it sets another error.
       if (failure == net::error::eof && parser->got_some()) parser->put_eof(failure);
       while (!failure && !parser->is_done() && buffer.size() > 0)
         failure = parse_some();

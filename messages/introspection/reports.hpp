@@ -275,8 +275,8 @@ struct link_report {
   std::int64_t since_ms = 0, round_trip_us = -1;
   std::int64_t bytes_in = 0, bytes_out = 0, frames_in = 0, frames_out = 0;
   std::int64_t queue_bytes = 0, dropped_frames = 0, handshake_failures = 0, times_up = 0;
-  bool old_copy = false; ///< see link_info
-  std::string unknown_plan;
+  bool old_copy = false;    ///< a process with the peer's key has just lacked our last recovery
+  std::string unknown_plan; ///< the fingerprint of a recovery that the peer has just named
 };
 BOOST_DESCRIBE_STRUCT(link_report, (),
                       (peer, address, key, up, since_ms, round_trip_us, bytes_in, bytes_out,
@@ -323,6 +323,8 @@ BOOST_DESCRIBE_STRUCT(view_report, (),
                       (view, leader, proposal, height, notarize, nullify, finalize, notarized,
                        nullified, finalized))
 
+/// `voter`: the peer belongs to the voter set. `votes`: it says that it takes part, and does
+/// not only observe. `pending`: it says that it has work for consensus.
 struct consensus_peer_report {
   std::int64_t node = 0, epoch = 0;
   bool up = false, voter = false, votes = false, pending = false;
@@ -338,6 +340,8 @@ BOOST_DESCRIBE_STRUCT(consensus_peer_report, (),
 struct consensus_report {
   static constexpr topic subject = topic::consensus;
   std::int64_t self = 0, epoch = 0, nodes = 0, quorum = 0;
+  /// `closing`: the next voter set is sealed, so the epoch is about to end. `pending`: there is
+  /// work for consensus.
   bool voter = false, closing = false, pending = false, observing = false, halted = false,
        catching_up = false;
   std::string halted_why, waiting_for, execution;
@@ -358,6 +362,7 @@ BOOST_DESCRIBE_STRUCT(consensus_report, (),
                        blocks_held, effects_waiting, evidence, views, peers, source,
                        subscribers))
 
+/// `stored`, `available` and `final` are the numbers of the newest batches in these states.
 struct lane_report {
   std::int64_t node = 0, stored = 0, available = 0, final = 0;
   bool forked = false, throttled = false;
@@ -373,6 +378,9 @@ struct mempool_report {
   std::int64_t max_queued_operations = 0, max_queued_bytes = 0;
   std::int64_t own_unfinal_batches = 0, lane_window = 0;
   bool own_lane_in_doubt = false, has_lane = false;
+  /// `missing`: open requests for batches. `wants`: cuts that consensus waits for.
+  /// `held_bytes`: batches that wait for earlier ones. `dropped`: refused messages, or parts of
+  /// them.
   std::int64_t missing = 0, fetches = 0, wants = 0, held_bytes = 0, dropped = 0, evidence = 0;
   std::int64_t carried_operations = 0, clients_waiting = 0;
   std::vector<lane_report> lanes;
@@ -402,9 +410,10 @@ struct disk_report {
     return bytes_per_day > 0 ? std::min((*free_bytes - left_bytes) / *bytes_per_day, max_days)
                              : max_days;
   }
-  /// What an erasure needs at most: a copy of the larger store.
+  /// The free space that an erasure needs at most: it writes a copy of the larger store.
   std::int64_t rewrite_bytes() const { return std::max(ledger_bytes, batches_bytes); }
-  /// All growth can be that of this store, and then counts twice.
+  /// Days until the disk has no room for that copy. If all growth is in the larger store, each
+  /// new byte takes one from the free space and adds one to the copy. So we halve the days.
   std::int64_t days_until_no_rewrite() const {
     const auto days = days_until(rewrite_bytes());
     return days == max_days ? days : days / 2;

@@ -44,6 +44,8 @@ void add_result(receipt& executed, value returned, const std::set<bytes>& source
                 const digest& secret) {
   const auto position = std::to_string(executed.position);
   const auto salt = hash(digest_kind::event, {secret.raw, as_bytes(position)});
+  // The fields are in the order of their names, as a value_map needs. The functions below rely
+  // on "read" being the first and "value" the last.
   auto& fields = executed.events.emplace_back().fields;
   fields.emplace_back("read", value_list(sources.begin(), sources.end()));
   fields.emplace_back("salt", to_bytes(bytes_view(salt.raw).first(16)));

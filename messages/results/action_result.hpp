@@ -32,7 +32,8 @@ std::vector<bytes_view> sources_of_result(const std::vector<event>& events);
 /// Whether there is a result that lacks its value or its sources.
 bool has_partial_result(const std::vector<event>& events);
 
-/// The author may not be allowed to know the keys of the sources.
+/// Replaces the sources by a digest, because even the author may not be allowed to know their
+/// keys.
 void conceal_sources(std::vector<event>& events);
 /// Leaves only a salted digest. False if there was nothing to conceal.
 bool conceal_result(std::vector<event>& events);

@@ -27,13 +27,15 @@ struct erasure_reach {
   change_place before; ///< this change and later ones stay
   /// None if the row was deleted before the order.
   std::optional<change_place> identity = {};
-  /// Then only `identity` is erased. Otherwise also the deleted rows that ended under the key.
+  /// True if the row had this key before a rekey. Then only `identity` is erased. An order for
+  /// its last key also erases the deleted rows that ended under that key.
   bool is_earlier_key = false;
   std::vector<change_place> spared = {};  ///< rows that have left the key; ascending
   std::vector<std::string> fields = {};   ///< the row stays without these; none: it goes
   std::vector<omitted_keys> omitted = {}; ///< only in the first order for a row
 
-  /// For the change of the order's key at `place`, which belongs to the row `created`.
+  /// Whether the order erases the change of its key at `place`, which belongs to the row with
+  /// the identity `created`.
   bool covers(change_place place, change_place created) const;
 
   template <class Archive>

@@ -122,6 +122,8 @@ bool erase_rows(change& row_change) {
   return had_rows;
 }
 
+/// A result is hashed in its concealed form, so the digest stays the same when a node conceals
+/// it (action_result.cpp).
 digest events_digest(const std::vector<event>& events) {
   if (result_among(events) == nullptr) return hash(digest_kind::event, encode_all(events));
   auto concealed = events;

@@ -257,7 +257,8 @@ bool erase_events(receipt& executed);
 /// Number of rows and lists of events that are erased.
 std::uint32_t erased_parts(const execution& executed);
 
-/// Adds to `target` what is erased there and not in `other`, which has the same digest.
+/// `other` is another copy of the same execution. Takes from it the rows and events that are
+/// erased or concealed in `target`, unless they are erased in `other`, too.
 void merge_erased(execution& target, execution other);
 
 /// Covers everything in `executed`, with the digests of events and rows, so it stays the same

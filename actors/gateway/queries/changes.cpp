@@ -141,6 +141,8 @@ bool matches(const change_query& query, contracts::visible_rows& visible,
     const auto* found = fields ? find(*fields, *query.field) : nullptr;
     return found == nullptr ? value() : *found;
   };
+  // An anonymising has no `before` to compare with. So we count each personal field that has no
+  // value afterwards as changed.
   if (entry.change.anonymises())
     return visible.table().find_field(*query.field)->is_personal
            && value_in(entry.change.after).is_null();
@@ -220,6 +222,7 @@ result<visible_change> visible_part(const query_context& context,
   if (const auto& facts = changed.migration)
     migration = api::migration{facts->contract, facts->version, facts->proposal};
   std::optional<value_list> other_key;
+  // An anonymising is stored like a rekey to the same key, but readers must not see it as one.
   if (changed.rekey && !changed.anonymises()
       && visible.has({changed.rekey->key, changed.created}))
     if (auto values = decoded_key(visible.table(), changed.rekey->key))

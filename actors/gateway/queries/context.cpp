@@ -159,6 +159,7 @@ value query_context::clear_value(const contracts::table& declared, const contrac
 result<std::vector<std::string>> query_context::anonymised_in(const contracts::table& declared,
                                                               change_place identity,
                                                               bytes_view row) const {
+  // Only personal fields can be anonymised. Most rows have all of them, and need no lookup.
   const auto has = [&](const std::string& name) { return contracts::row_view(row).has(name); };
   if (std::ranges::all_of(declared.personal,
                           [&](auto number) { return has(declared.fields[number].name); }))
@@ -168,7 +169,9 @@ result<std::vector<std::string>> query_context::anonymised_in(const contracts::t
                                        contracts::guard_key(*rules, identity)));
   if (!guard.row) return std::vector<std::string>();
   auto names = contracts::guarded_fields(declared, *guard.row);
-  std::erase_if(names, has); // under the key of another owner, the row keeps its values
+  // An erasure leaves out the keys of owners for which its author has no right. Under such a
+  // key, the row keeps its values.
+  std::erase_if(names, has);
   return names;
 }
 
@@ -184,6 +187,8 @@ std::optional<change_place> query_context::creation_of(const contracts::table& d
   // Otherwise an answer would silently lack the row.
   if (!stored && storage::is_archived(stored.error())) throw request_failure{stored.error()};
   if (!stored) return std::nullopt;
+  // We are done if the table knows the creation, or if the key was never used. A missing last
+  // change proves the latter only if no rows retire, because a retired key leaves the table.
   if (stored->created.height != 0 || (!declared.retire && stored->last.height == 0))
     return stored->created;
   // The author must still learn of the erasure of a row that has retired, or that was deleted
@@ -195,7 +200,9 @@ std::optional<change_place> query_context::creation_of(const contracts::table& d
   return past->entries.front().change.created;
 }
 
-/// Follows the history of the key backwards, from the order to the previous one.
+/// An order also covers deleted rows that had its key, and only the history of the key names
+/// them. So we follow it backwards. We stop where the previous order for this key ends, because
+/// that order has already erased all that is older.
 std::vector<change_place> query_context::rows_erased_by(const erasure_reach& order,
                                                         const contracts::table& declared,
                                                         bytes_view key) const {
@@ -218,6 +225,9 @@ std::vector<change_place> query_context::rows_erased_by(const erasure_reach& ord
       if (entry.place < erased_before) break;
       if (order.covers(entry.place, entry.change.created)) rows.push_back(entry.change.created);
       next = past.next;
+      // One change from before the order decides whether the order covers its row, so we skip
+      // the row's older changes. The order never covers a later change, so that decides
+      // nothing.
       if (entry.place < order.before && !entry.change.is_retirement()) {
         TALLYMESH_TRY(next, place_before_row(entry));
       }
@@ -241,7 +251,8 @@ std::optional<block_height> query_context::activation_of(const std::string& cont
   const auto state = row_of("mesh.contracts", {contract});
   if (!state) return std::nullopt;
   if (state->empty()) return 0; // unchanged since genesis
-  // The height in `state` also changes when the contract is frozen.
+  // `state` has a height too, but that also changes when the contract is frozen. So we take the
+  // height from the row of the version.
   const auto version = row_of("mesh.versions", {contract, *find(*state, "digest")});
   if (!version || version->empty()) return std::nullopt;
   return contracts::number_in(*version, "height");
@@ -301,6 +312,8 @@ std::shared_ptr<const contracts::contract>
 query_context::version_at(const std::string& name, const receipt& executed) const {
   const auto* present = rules->find_contract(name);
   if (present == nullptr) return nullptr;
+  // In the block of the activation itself, the operation can have run under either version.
+  // Then, and if the height of the activation is unknown, the history must decide.
   if (executed.height > activation_of(name).value_or(UINT64_MAX)) return {rules, present};
   const auto source = source_at(name, executed);
   // Otherwise an answer would silently lack the name of the action.
@@ -316,6 +329,8 @@ value masked_value(const contracts::field& type, const value& clear) {
   // A part of a number, a date or a choice would give away too much.
   if (type.kind == contracts::field_kind::text) {
     const auto text = clear.to_text();
+    // A long text of digits, such as a phone number, keeps its start and its end: 138****5678.
+    // Any other text keeps its first character, unless that is all it has.
     constexpr std::size_t phone_digits = 11;
     if (text.size() >= phone_digits && text.find_first_not_of("0123456789+- Xx") == text.npos)
       hint = text.substr(0, 3) + hint + text.substr(text.size() - 4);

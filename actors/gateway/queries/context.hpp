@@ -71,10 +71,11 @@ public:
   /// force (contracts::row_conversion). Errors: those of table_store::row_at.
   result<storage::stored_row> row_at(const contracts::table& declared, bytes_view key,
                                      block_height height = UINT64_MAX) const;
-  /// Where the history of a key goes on for a caller that needs no more changes of this row.
+  /// For a caller that walks the history of a key backwards, and needs no more changes of the
+  /// row of `entry`: the change to read next. It can still belong to the same row.
   result<change_place> place_before_row(const storage::history_entry& entry) const;
-  /// The fields that the row with this identity has lost by now, as far as `row`, which is one
-  /// of its stored forms, lacks them.
+  /// The fields that were anonymised in the row with this identity, up to now. `row` is a
+  /// present or past form of that row; fields that it still has are left out.
   result<std::vector<std::string>> anonymised_in(const contracts::table& declared,
                                                  change_place identity, bytes_view row) const;
   /// The date before which the rows of the table retire (S42.2); empty if it has none.
@@ -101,7 +102,8 @@ public:
                 const value& stored) const;
   /// contracts::visible_rows calls it. So must whoever reveals a row in another way.
   void note_row(const contracts::table& declared, bytes_view key) const override;
-  /// Nothing unless it was given to the reader's party. For a guest, also to this node.
+  /// The data key that opens this ciphertext. There is none unless it was given to the reader's
+  /// party. For a guest, it must also have been given to this node.
   const std::optional<contracts::encryption::data_key>&
   data_key_of(bytes_view ciphertext) const;
 

@@ -20,6 +20,7 @@ using contracts::text_in;
 using contracts::distribution::deliveries_table;
 using contracts::distribution::max_at_once;
 
+/// The numbers of the indexes of distribution.deliveries, in the order of their declaration.
 constexpr std::uint8_t by_row = 0, by_state = 1, by_lateness = 2;
 /// Open or late deliveries that one query counts. The nodes share them equally.
 constexpr std::size_t max_counted = 8000;
@@ -137,6 +138,7 @@ result<inbox_page> read_inbox(const query_context& context, const inbox_query& q
       page.is_news = true;
       break;
     }
+    // The next page also begins after the deliveries that we skip below.
     page.next = number;
     if (!contracts::distribution::is_open(delivery) || !context.rights.may_take(delivery)
         || (!query.table.empty() && query.table != text_in(delivery, "table")))
@@ -145,7 +147,9 @@ result<inbox_page> read_inbox(const query_context& context, const inbox_query& q
     page_bytes += stored_delivery.row.size() + (open.row ? text::json_size(*open.row) : 0);
     page.deliveries.push_back(std::move(open));
   }
-  // An empty page in the middle of the inbox is news, too: the subscriber continues after it.
+  // A subscriber that gets no news waits for further deliveries. But if we have skipped
+  // `max_at_once` numbers, more can be stored behind them. So such an empty page is news, too,
+  // and the subscriber continues after it at once.
   page.is_news |= !page.deliveries.empty() || page.next >= after + max_at_once;
   return page;
 }

@@ -92,8 +92,12 @@ public:
     const bool has_right_by_key = key ? visible_.has_key(*key) : visible_.has_all();
     if (!has_right_by_key && !row.compared && !row.current)
       return std::optional<disputed_row>();
+    // The opener can have attached its own values of the row. The reader may see them as far as
+    // it may see these fields in the compared row. If it sees no such row, only a right by key
+    // counts.
     if (row.compared || (key && visible_.has_key(*key))) {
-      // Nobody is the author of a row that the table lacks.
+      // A row that the table lacked has no author. So we ask with an empty identity and an
+      // empty row, and only the rights by key apply.
       row.hidden = row.compared
                        ? visible_.hidden_fields({*key, compared.created}, *compared.row)
                        : visible_.hidden_fields({*key, {}}, encode(value_map()));
@@ -133,6 +137,8 @@ private:
                                                   *contracts::key_of(table, attachment_key)));
     const auto row = stored.row ? contracts::stored_row(*stored.row) : value_map();
     value_map values;
+    // The key of an attachment names the row and the party, but not the discrepancy. So what we
+    // have found can belong to another one.
     if (contracts::text_in(row, "discrepancy") != contracts::text_in(discrepancy_, "id"))
       return values;
     boost::json::error_code ignored;

@@ -67,8 +67,8 @@ public:
   }
 
 private:
-  /// Gets the errors of reads. As in the executor, a node does not continue with tables that it
-  /// cannot read.
+  /// view_tables calls this when a read fails. As in the executor, a node does not continue
+  /// with tables that it cannot read.
   static void stop(const error&) { TALLYMESH_INVARIANT(!"the tables can be read"); }
 
   result<dry_run_effect> execute(contracts::transaction& tx, const operation& tried) {
@@ -83,7 +83,9 @@ private:
                                                + (detail.empty() ? "" : " (" + detail + ")"));
   }
 
-  /// Nothing if the account may not try the operation.
+  /// The effect that the store has if the engine accepts it. Nothing if the account may not try
+  /// the operation; then the engine must not run, because its refusal could reveal values. With
+  /// "unknown" it does run, and its refusal says what is wrong.
   std::optional<dry_run_effect> effect_on_row(contracts::transaction& tx,
                                               const operation& tried) const {
     const auto [table, row] = subject_of(context_, tried);
@@ -95,6 +97,7 @@ private:
     if (!context_.rights.may_try(*table, *row, stored->row.has_value())) return std::nullopt;
     context_.note_row(*table, *key);
     if (stored->row) return "changed";
+    // A key that has a last change but no row has had a row that was deleted or erased.
     return stored->last_change.height > 0 ? "returned" : "new";
   }
 
@@ -135,10 +138,13 @@ find_unchanged(const query_context& context,
       const auto key = contracts::key_of(*table, *row);
       if (!key || !context.rights.may_read_all(*table, *row)) continue;
       const auto stored = tables.row(table->full_name, *key);
+      // We compare with the stored row, and do not run the operations that would change it. So
+      // only the first operation for each row can be judged: a later one may undo the first.
       if (!stored || !stored->row || !earlier_rows.emplace(table, *key).second
           || !holds_values(contracts::stored_row(*stored->row), *row))
         continue;
-      // A client that sends an operation again must get its first receipt.
+      // A client that sends an operation again must get its first receipt. So we do not skip an
+      // operation whose id has a receipt, or might have one because the lookup has failed.
       if (const auto known = tables.height_of(tried->id, context.reader.id());
           !known || *known > 0)
         continue;

@@ -46,7 +46,8 @@ result<std::string> proof_text(const backend& node, const proofs::signed_head& h
                              {node.chain, node.first_voter_set});
 }
 
-/// In a proof, a retirement would look like a deletion.
+/// A proof shows a change with its whole row or not at all, so the reader must see all fields.
+/// It never shows a retirement, which would look like a deletion.
 bool may_show_change(const query_context& context, const change& changed) {
   if (changed.is_retirement()) return false;
   const auto* table = context.rules->find_table(changed.table);
@@ -92,6 +93,8 @@ public:
                              request->salt,
                              request->author_signature};
     }
+    // The details include the events and the result. We count the most that these can take,
+    // instead of encoding them to learn their size.
     disclosed.has_details =
         contracts::may_read_details(context_.reader, result)
         && rights.may_know_action(*request, result)
@@ -193,7 +196,9 @@ result<std::string> prove_row(const query_context& context, const row_name& name
   if (!read && read.error().code != errc::not_found) return read.error();
   if (!read || read->entries.empty()) return no_such_row(*table);
   const auto place = read->entries.front().place;
-  // Readers already see another form of such a row.
+  // While a new version converts the table in steps, reads return a row in its new form even if
+  // no step has rewritten it yet. A proof could show only the stored, old form, and would
+  // contradict them. We say so only to a reader that sees the row.
   if (const auto& last = read->entries.front().change;
       table->conversion && table->conversion->applies_to(place, UINT64_MAX) && last.after
       && contracts::visible_rows(context.rights, *table).has(last))

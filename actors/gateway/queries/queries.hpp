@@ -116,7 +116,8 @@ struct visible_change {
   std::optional<api::migration> migration{};
   row_form before_form{}, after_form{};
   bool is_retirement = false; ///< never in events
-  /// Of a rekey, if the reader may see the row under that key, too.
+  /// For a change of a rekey: the key that the row has left (in a store) or has got (in a
+  /// delete). None if the reader may not see the row under that key.
   std::optional<value_list> other_key{};
   change_place identity{};
   std::vector<std::string> anonymised{}; ///< the fields that `after` has lost
@@ -136,7 +137,8 @@ inline bool begins_anonymising(const change& changed) {
 result<visible_change> visible_part(const query_context& context,
                                     contracts::visible_rows& visible, table_versions& versions,
                                     const change& changed, block_height height);
-/// That of the operation, or the one that a migration has kept.
+/// The author of the operation. For a migration, whose operation is only a vote or a step, it
+/// is the author that the change names (migration_facts).
 inline const account_id& author_of_values(const change& changed, const receipt& cause) {
   return changed.migration ? changed.migration->values.author : cause.author;
 }

@@ -14,7 +14,8 @@ bytes builtin_key(const query_context& context, std::string_view table, const va
   return *contracts::key_of(*context.rules->find_table(table), key);
 }
 
-/// An amount keeps its meaning if a version only begins to declare its currency.
+/// Whether a past value means something else under the present declaration. An amount keeps its
+/// meaning if a version only begins to declare its currency.
 bool has_other_unit(const contracts::field& past, const contracts::field& present) {
   return past.kind != present.kind || past.scale != present.scale
          || (!past.currency.empty() && past.currency != present.currency);
@@ -26,6 +27,7 @@ void compare_fields(const contracts::table& past, const contracts::table& presen
   std::map<const contracts::field*, const contracts::field*> past_fields; // by the present one
   for (const auto* field : in_declared_order(past.fields)) {
     const auto* now = present.find_renamed(field->name);
+    // The field is gone, or its name now leads to another field that the past version also had.
     if (now == nullptr || (now->name != field->name && past.find_field(now->name) != nullptr))
       form.withheld.push_back(field->name);
     else
@@ -34,6 +36,8 @@ void compare_fields(const contracts::table& past, const contracts::table& presen
   for (const auto* field : in_declared_order(present.fields)) {
     const auto then = past_fields.find(field);
     const bool is_key = std::ranges::count(present.key, field - present.fields.data()) > 0;
+    // A field that is new since then counts only if it is required, because past rows then lack
+    // a value that the present declaration promises.
     const bool has_other_type =
         then == past_fields.end() ? !field->optional : has_other_unit(*then->second, *field);
     if (has_other_type || (is_migrated && !is_key)) form.changed.push_back(field->name);
@@ -47,7 +51,9 @@ bool installs_version(const change& changed) {
   const auto after = contracts::stored_row(*changed.after);
   if (changed.before)
     return *find(contracts::stored_row(*changed.before), "digest") != *find(after, "digest");
-  return find(after, "state_proposal") == nullptr; // a version from genesis has no row
+  // A contract from genesis has no row until its first change. If that change is a freeze, it
+  // sets `state_proposal` and installs nothing.
+  return find(after, "state_proposal") == nullptr;
 }
 
 table_versions::table_versions(const query_context& context, const contracts::table& present)
@@ -188,6 +194,7 @@ result<std::pair<row_form, row_form>> table_versions::forms_of(const change& cha
     is_converted =
         conversion && changed.previous < conversion->since && height <= conversion->until;
   }
+  // `before` then belongs to the next older version, which we may not have read yet.
   if (is_converted && after + 1 == versions_.size()) TALLYMESH_CHECK(read_older());
   std::pair<row_form, row_form> forms;
   if (changed.before) {

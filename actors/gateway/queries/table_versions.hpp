@@ -54,10 +54,12 @@ private:
   /// The version that was in force before this operation; beyond the last, if there was none.
   result<std::size_t> index_before(execution_point operation_at);
   result<parsed_versions::version_ptr> parsed(const digest& source) const;
-  /// Whether a function of a later version has had the rows of this one.
+  /// Whether a `migrate` function of any later version has run over the rows of this one. It
+  /// can have changed the meaning of each field outside the key.
   result<bool> was_migrated(std::size_t index) const;
   result<row_form> form_of(std::size_t index);
-  /// That of the table in this version, as it was after the block at `height`.
+  /// How the rows of the table were converted to this version, as known after the block at
+  /// `height`. None if they needed no conversion in steps.
   result<std::optional<contracts::row_conversion>> conversion_of(std::size_t index,
                                                                  block_height height) const;
 

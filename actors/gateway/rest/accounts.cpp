@@ -55,10 +55,14 @@ result<api::account_list> get_accounts(const call& handled) {
   return accounts;
 }
 
-/// The token is in force already, so the client gets it even if the mesh has no quorum.
+/// A restored backup of this node would accept the former token again, unless the chain has
+/// recorded that it is void. So we wait for that record, block by block, until the deadline.
+/// The new token is in force already, so the client gets it in any case, even if the mesh has
+/// no quorum. `renewed` is the answer for that case, and has `unrecorded` set.
 static void answer_when_recorded(const call_ptr& handled, const api::new_token& renewed,
                                  std::chrono::steady_clock::time_point deadline,
                                  const callback<api::new_token>& respond) {
+  // We read the height first, so that a block which arrives after the check still wakes us.
   const auto next_height = handled->api.node.height() + 1;
   if (handled->api.node.has_recorded_void_tokens(renewed.account))
     return respond(api::new_token{renewed.account, renewed.token});
@@ -90,6 +94,8 @@ result<void> renew_token(const call_ptr& started, const callback<api::new_token>
                                          : ""));
   const auto rules = node.rules();
   const auto* declared = rules->mesh().find_account(account);
+  // The account with which a node submits its own operations never has a token. An account of a
+  // party that this node does not serve gets one only if it is admitted here as a guest.
   if (declared == nullptr || account.starts_with(std::string(contracts::node_account) + "@")
       || !(is_served || declared->admitted.contains(node.name)))
     return make_error(errc::not_found,

@@ -9,8 +9,10 @@ namespace tallymesh::gateway::rest {
 
 namespace {
 
-/// The log outlasts versions of a contract, so a table or field may be gone. But an empty
-/// answer must not come from a question that no entry can match.
+/// Called when a search has found nothing. An auditor would take that for "nobody has read it",
+/// although the question may only have a typing error. So we return an error if no entry could
+/// have matched. We cannot check this before the search, because the log outlasts versions of a
+/// contract, and can name tables that are gone.
 result<void> check_unanswered(const query_context& context, const audit::filter& selection) {
   if (const auto& name = selection.account;
       name && !context.mesh().find_account(qualified(*name, context.reader.party)))
@@ -24,6 +26,7 @@ result<void> check_unanswered(const query_context& context, const audit::filter&
                      + " has no encrypted field; ask without the key",
                  "no_encrypted_field"};
   TALLYMESH_TRY(const auto key, encoded_key(*table, contracts::key_parts(*selection.key)));
+  // Only an account that may read the row may learn whether it exists.
   if (!contracts::visible_rows(context.rights, *table).has_key(key)) return {};
   const auto stored = context.node.ledger.tables.row(table->full_name, key);
   if (stored && stored->last.height == 0) return no_such_row(*table); // it has never existed
@@ -92,6 +95,7 @@ result<api::audit_verification> verify_audit_log(const call& handled) {
   TALLYMESH_TRY(auto anchors, list_rows(context.for_checks(), query));
   api::audit_verification report{.next = if_set(anchors.next)};
   for (const auto& anchor : anchors.rows) {
+    // anchor::from_row takes the row in the form in which a client gets it, as JSON.
     const auto expected =
         audit::anchor::from_row(*text::parse_json(api::to_json(anchor.fields)));
     TALLYMESH_CHECK(
@@ -105,7 +109,8 @@ result<api::nothing> post_comparison_result(const call& handled,
   TALLYMESH_CHECK(handled.context().readable_table(handled.path[0]));
   if (compared.name && !is_name(*compared.name, /*underscores=*/true))
     return make_error(errc::malformed, "the name must have up to 64 of a-z, 0-9, - and _");
-  // One with a name is recorded by a request of its own, which also has the causes.
+  // The node keeps comparisons for /v1/copies. One with a name arrives by a request of its own
+  // (post_comparison), which also has the causes. So here we note only those without a name.
   if (!compared.name && compared.is_partial != true && handled.caller.is_at_home())
     TALLYMESH_CHECK(handled.api.node.comparisons->note_ad_hoc(
         handled.caller.full_name(), handled.path[0], compared.differences));

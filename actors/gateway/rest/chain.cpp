@@ -49,8 +49,9 @@ result<api::block> block_at(const backend& node, block_height height) {
   return out;
 }
 
-/// mesh.node_votes has only a digest of what a node has voted for. Returns the arguments that
-/// have such a digest, and no others.
+/// mesh.node_votes has only a digest of what a node has voted for, so we take the arguments
+/// from the operation in its batch. Its other steps can have values that the reader may not
+/// see. So we return only arguments whose digest is in a visible change of that table.
 std::optional<api::named<api::row_fields>> vote_arguments_of(const backend& node,
                                                              const operation_trace& trace) {
   std::set<std::string> digests;
@@ -118,9 +119,11 @@ result<api::epoch_page> get_epochs(const call& handled) {
   api::epoch_page page;
   for (; next != handovers.end() && left > 0; ++next, --left) {
     auto line = write_handovers({&*next, 1});
+    // The page has the line without its line break.
     line.pop_back();
     page.epochs.push_back({next->next.epoch, next->height(), std::move(line)});
   }
+  // `after` excludes its epoch, so the next page needs the number before its first one.
   if (next != handovers.end()) page.next = next->next.epoch - 1;
   return page;
 }

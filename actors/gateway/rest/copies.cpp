@@ -13,7 +13,9 @@ namespace {
 
 namespace copy_reports = contracts::copy_reports;
 
-/// One for each table of the chain, although several local tables can share it.
+/// Returns one report for each table of the chain, although several local tables can share it.
+/// It has the worst cause among them, the sum of their counts with this cause, and the oldest
+/// comparison.
 std::vector<copy_reports::table_report>
 merged_tables(const contracts::contract_set& rules, const api::sync_report::copy_progress& copy,
               std::int64_t now_ms) {
@@ -33,6 +35,7 @@ merged_tables(const contracts::contract_set& rules, const api::sync_report::copy
     const auto why = copy_reports::cause_named(reported.cause).value();
     const auto count = bounded(reported.count.value_or(0));
     if (why == table.why) table.count = bounded(table.count + count);
+    // 0 means that no time is known, so a known one is at least 1.
     const auto since_ms =
         reported.lag_ms ? std::max<std::int64_t>(now_ms - bounded(*reported.lag_ms), 1) : 0;
     table.worsen(why, since_ms, count);
@@ -51,7 +54,8 @@ merged_tables(const contracts::contract_set& rules, const api::sync_report::copy
 node::observed_sync::phase phase_of(const api::sync_report& report) {
   using enum node::observed_sync::phase;
   if (report.state == "failing") return failing;
-  // Otherwise each run from cron would add blocks for its start and its end.
+  // A process that ends when it has caught up counts as stopped even while it runs. Otherwise
+  // each run from cron would add blocks for its start and its end.
   if (report.state == "stopped" || (report.copy && report.copy->is_once)) return stopped;
   return report.state == "loading" ? loading : working;
 }

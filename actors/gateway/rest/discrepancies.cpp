@@ -49,7 +49,8 @@ result<api::nothing> post_comparison(const call& handled, api::comparison_report
                              &api::comparison_report::difference_cause::cause))
     return make_error(errc::too_large,
                       "a report has at most 20 causes, and 400 bytes in a text");
-  // That the table is missing is a failure worth recording.
+  // The account must be able to read the table. But we accept a table that does not exist,
+  // because a comparison that fails for this reason is worth recording.
   if (const auto context = handled.context(); context.rules->find_table(report.table)) {
     TALLYMESH_CHECK(context.readable_table(report.table));
   } else {

@@ -84,6 +84,8 @@ result<api::share_page> get_share_plan(const call& handled) {
 
 result<void> post_share(const call_ptr& handled, const callback<api::share_page>& respond) {
   TALLYMESH_TRY(auto page, share_page_for(*handled));
+  // The client repeats the reader's public key from the plan that it has seen. If the reader
+  // has published another one since, we must not share the data keys with that one unasked.
   if (handled->find("reader_key") != page.reader_key.hex())
     return make_error(errc::conflict,
                       "reader_key must be the key that the reader has now; look "
@@ -116,6 +118,7 @@ result<api::disclosure> check_disclosure(const call& handled, api::disclosure_cl
     return error{errc::not_found, "this disclosure is from another mesh", "mismatch"};
   disclosure claimed{{std::move(claim.table), std::move(claim.key)}, std::move(claim.field)};
   claimed.height = claim.height;
+  // `value_key` has the type hex<32>, so it was checked when the body was read.
   std::ranges::copy(*from_hex(claim.value_key), claimed.value_key.begin());
   TALLYMESH_TRY(const auto opened, open_disclosure(handled.context(), std::move(claimed)));
   return published_disclosure(handled.api.node, opened);

@@ -38,6 +38,7 @@ result<std::vector<value_map>> orders_of(const query_context& context,
   } while (!query.page.cursor->empty());
   auto orders = own.empty() ? std::move(others) : std::move(own);
   if (orders.empty()) return make_error(errc::not_found, "this operation erased nothing");
+  // `row_key` is a required field, so an order lacks it only if it is hidden from the reader.
   if (std::ranges::any_of(orders, [](const auto& row) { return !find(row, "row_key"); }))
     return make_error(errc::forbidden,
                       "this account cannot see which row was erased; use the account that "
@@ -79,7 +80,9 @@ public:
     return make_error(errc::too_large, "the certificate would be larger than 48 MiB");
   }
 
-  /// Errors: unavailable, in the few blocks between the sealing of an epoch and its handover.
+  /// Errors: unavailable, if the signers belong to an epoch whose handover is not stored yet,
+  /// because the certificate could not prove them. That lasts for the few blocks between the
+  /// sealing of an epoch and its handover.
   result<api::erasure_certificate> finish() && {
     const auto last_epoch =
         handovers_.empty() ? first_voters_.epoch : handovers_.back().next.epoch;
@@ -115,7 +118,9 @@ private:
         std::ranges::find(list.nodes, text_in(attestation, "by"), &signer_list::signer::name);
     place.places = text_in(attestation, "places");
     if (node == list.nodes.end() || !contracts::erasure::places_in(place.places)) return false;
-    std::set link_keys{node->key}; // a voter signs with its newest one
+    // A voter can have changed its link key since the list of signers was made, and then signs
+    // with the new one. So we also accept the keys that later handovers name for it.
+    std::set link_keys{node->key};
     for (const auto& each : handovers_)
       if (const auto* voter = each.next.find(node->number);
           voter != nullptr && each.next.epoch > list.epoch && was_voter(*node, list.epoch))

@@ -36,6 +36,8 @@ result<std::shared_ptr<event_stream>> subscription_in(const call& handled) {
       std::make_shared<event_stream>(event_stream{{handled.caller, handled.token}});
   TALLYMESH_TRY(const auto required, handled.freshness());
   stream->level = required.level;
+  // A browser reconnects with the same URL, and says in the header Last-Event-ID how far it has
+  // come. So the header overrides `after`.
   const auto& last_seen = handled.request.last_event_id;
   TALLYMESH_TRY(stream->filter, event_filter_in(handled));
   TALLYMESH_TRY(stream->at,
@@ -46,6 +48,7 @@ result<std::shared_ptr<event_stream>> subscription_in(const call& handled) {
 
 result<api::event_page> event_page(const backend& node, event_batch batch, event_place place) {
   TALLYMESH_TRY(const auto head, node.ledger.head());
+  // `place` can lie inside its block, so only the blocks before that one are complete.
   api::event_page page{.next = place.to_text(node.recoveries),
                        .height = std::min(place.height - 1, head.height)};
   for (auto& event : batch.events)
@@ -132,7 +135,8 @@ result<void> get_webhooks(const call_ptr& handled, const callback<api::webhook_l
 
 result<void> post_webhook(const call_ptr& handled, const responder& respond) {
   TALLYMESH_TRY(auto filter, event_filter_in(*handled));
-  // The end of a block would often double the number of requests.
+  // A webhook that selects rows and names no kinds does not get all kinds: the event for the
+  // end of each block would often double the number of requests.
   if (filter.selects_rows() && filter.kinds.empty())
     filter.kinds = {"change", "erase", "delivery", "contract"};
   TALLYMESH_TRY(const auto after,

@@ -55,7 +55,10 @@ operation_lines take_lines(contracts::operation_reader& reader, std::string_view
   boost::unordered_flat_set<operation_id, id_hash> client_ids(expected);
   while (!text.empty()) {
     const auto end = std::min(text.find('\n'), text.size());
+    // The line without trailing spaces and CR. For a blank line, npos + 1 is 0.
     const auto content = text.substr(0, text.substr(0, end).find_last_not_of("\r ") + 1);
+    // At the limit we still remove blank lines, so that `text` is empty unless it has another
+    // operation.
     if (!content.empty() && taken.numbers.size() == limit) break;
     text.remove_prefix(std::min(end + 1, text.size()));
     ++line;

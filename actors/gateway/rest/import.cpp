@@ -24,6 +24,8 @@ struct import_counter : api::import_report {
       if (!submitted.operations[i].has_result()) return false;
       const auto& [id, state, refusal, receipt, events_left_out] = submitted.operations[i];
       lines = numbers[i];
+      // A set that is not atomic is "ok" even if some of its rows were refused. `step` then
+      // names the first of them.
       if (receipt && receipt->ok() && receipt->step == 0) {
         ++ok;
         continue;
@@ -72,9 +74,12 @@ private:
     if (!renewed) return respond(report_.to_response(renewed.error()));
     const auto& part = *renewed;
     const bool has_more = part->request.is_partial;
+    // Status 100 asks the server for the next part of the body (route::takes_parts).
     if (has_more && unread_.size() < min_slice_bytes) return respond(response{100});
     auto slice = take_slice(*part);
     if (!slice.numbers.empty()) return submit(std::move(slice), part, respond);
+    // No operation is left, so `unread_` has at most the beginning of one line. The report also
+    // counts the empty lines after the last operation.
     report_.lines = read_lines_;
     if (unread_.size() > max_import_line_bytes)
       return respond(report_.to_response(
@@ -85,6 +90,7 @@ private:
 
   operation_lines take_slice(const call& part) {
     std::string_view text = unread_;
+    // The last line may continue in the next part, so it stays in `unread_`.
     if (part.request.is_partial) text = text.substr(0, text.rfind('\n') + 1);
     const auto complete_bytes = text.size();
     auto reader = part.api.make_reader(part.caller, blank_is_missing_);

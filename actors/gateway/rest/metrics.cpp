@@ -58,6 +58,7 @@ static void write_awaited_places(metric_writer& out, const backend& node) {
   using contracts::erasure::place_state;
   const auto open = node::erasure_reader(node.ledger, node.rules()).open_operations();
   if (!open) return;
+  // The operations come oldest first, and emplace keeps the first entry for each place.
   std::map<std::string, std::int64_t> oldest_ms; // by labels
   for (const auto& operation : *open)
     for (const auto& place : operation.places.places())
@@ -147,7 +148,8 @@ static void write_usage(metric_writer& out, const std::vector<node::usage_report
 
 static void write_syncs(metric_writer& out, const std::vector<node::sync_state>& all) {
   using report = node::sync_state;
-  // Nobody counts what a silent process has not sent or applied, so these have no sample.
+  // The backlog of a silent process grows, and nobody counts it. Its last reported numbers
+  // would look healthy, so the metrics that are marked in this way have no sample for it.
   constexpr bool grows_unseen = true;
   const auto family = [&](std::string_view name, std::string_view help, auto amount_of,
                           bool needs_report = false) {
@@ -179,8 +181,8 @@ static void write_syncs(metric_writer& out, const std::vector<node::sync_state>&
          [](const report& x) { return x.retained_log_bytes.value_or(0); });
 }
 
-/// The account of a monitor may read no table, so the node's own accounts get the counts of its
-/// administrator.
+/// The account of a monitor may be allowed to read no table, and would then miss copies. So for
+/// the node's own accounts, we count the copies that its administrator sees.
 static void write_copies(metric_writer& out, const call& handled) {
   const auto& node = handled.api.node;
   auto viewer = handled.caller;
@@ -198,6 +200,7 @@ static void write_copies(metric_writer& out, const call& handled) {
 }
 
 static void write_expiries(metric_writer& out, const std::vector<node::expiry>& all) {
+  // The certificate is the entry without an account. The tokens are sorted, earliest first.
   const auto first = [&](bool of_certificate) -> std::uint64_t {
     for (const auto& each : all)
       if (each.account.empty() == of_certificate) return each.last.time_since_epoch().count();

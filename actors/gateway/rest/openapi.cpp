@@ -13,12 +13,14 @@ using contracts::field_kind;
 
 namespace {
 
+/// A field of text or bytes gets no example if its minimum length is above this.
 constexpr std::int64_t max_example = 128;
 
 json::object reference_to(const std::string& schema) {
   return {{"$ref", "#/components/schemas/" + schema}};
 }
 
+/// The schema of a string that has exactly this value.
 json::object only(std::string_view text) {
   return {{"type", "string"}, {"enum", json::array{json::string(text)}}};
 }
@@ -340,7 +342,8 @@ bool has_parameter(const json::array& parameters, std::string_view name,
   });
 }
 
-/// Adds a parameter of the route, unless the details describe it.
+/// Adds a parameter of the route, unless the details describe it. "*" is no parameter: it says
+/// that the handler checks the query keys itself.
 void add_parameter(json::array& parameters, std::string_view name, std::string_view location) {
   if (name == "*" || has_parameter(parameters, name, location)) return;
   parameters.push_back({{"name", name},
@@ -387,6 +390,8 @@ json::object describe_operation(const route& described, json::object details,
   auto& parameters = details.emplace("parameters", json::array()).first->value().as_array();
   for (auto& each : parameters)
     if (each.is_string()) each = shared_parameters.at(each.get_string());
+  // Reads and submissions both have `timeout_ms`, with another meaning and default. So
+  // openapi.json has that of reads under a name of its own.
   for (const auto name : freshness_keys)
     if (described.access.is_read && !has_parameter(parameters, name, "query"))
       parameters.push_back(
@@ -431,7 +436,8 @@ void openapi_description::describe(const std::vector<route>& routes) {
     object_at(paths, listed.path)[to_lower(listed.method)] =
         describe_operation(listed, std::move(operation), parameters);
   }
-  // openapi.json refers to these.
+  // openapi.json refers to these schemas, so the document needs them even if no handler returns
+  // them. The call adds them to `schemas.components`; we do not need its result.
   schemas.of<std::variant<api::import_problem, api::problem, api::result_line,
                           api::behind_event, api::error_event>>();
   object_at(object_at(whole, "components"), "schemas")

@@ -123,18 +123,23 @@ result<unchanged_rows> unchanged_among(const query_context& context,
   if (std::ranges::none_of(lines.operations, has_clear_values))
     return find_unchanged(context, lines.operations, max_found);
   TALLYMESH_TRY(auto encrypted, encrypted_for_dry_run(context, lines.operations));
-  // An operation that could not be tried may still change a row that a later one names.
+  // An operation that could not be encrypted for the dry run will still be submitted, and may
+  // change a row that a later one names. So we judge only the operations before it.
   for (std::size_t i = 0; i < encrypted.size(); ++i)
     if (!encrypted[i].content && lines.operations[i].content) encrypted.resize(i);
   return find_unchanged(context, encrypted, max_found);
 }
 
-/// Asks the quorum only if some rows are equal here, so that new rows do not wait for it. If it
-/// does not answer, all rows are submitted.
+/// For unchanged=skip. This node's tables can be behind, so a row that is equal here may
+/// already differ on the chain. Before we skip any, we therefore ask a quorum for the newest
+/// height, and compare again. We do so only if some row is equal here, so that new rows do not
+/// wait for the quorum. If it does not answer, all rows are submitted.
 result<void> submit_changed_lines(const call_ptr& handled, operation_lines lines,
                                   wait_options wait, const responder& respond) {
   TALLYMESH_TRY(const auto locally_unchanged, unchanged_among(handled->context(), lines, 1));
-  TALLYMESH_CHECK(handled->caller.trail->commit()); // the next branch can confirm a guess
+  // Whether we now wait for the quorum tells the client if it has guessed the values of a row.
+  // So the audit log must have the read first.
+  TALLYMESH_CHECK(handled->caller.trail->commit());
   if (locally_unchanged.indexes.empty()) {
     submit_lines(*handled, std::move(lines), wait, respond);
     return {};
@@ -244,7 +249,7 @@ static result<void> submit_or_try(const call_ptr& handled, const responder& resp
   return {};
 }
 
-/// A dry run is a read.
+/// A dry run is a read, so it takes the same parameters of freshness, and waits for the tables.
 result<void> submit_operations(const call_ptr& handled, const responder& respond) {
   if (handled->find("dry_run")) {
     TALLYMESH_TRY(const auto required, handled->freshness());
@@ -267,7 +272,7 @@ result<void> get_receipt(const call_ptr& handled, const responder& respond) {
                                 sending_status(*handled, respond, 200));
     return {};
   }
-  // This reads the results of a whole block.
+  // With a height, we read the results of a whole block, which is too slow for a quick worker.
   continue_on(workload::page, handled, respond, [=]() -> result<void> {
     const auto context = handled->context();
     TALLYMESH_TRY(const auto executed, receipt_named(context, {name.id, author, name.height}));

@@ -42,6 +42,7 @@ result<std::vector<value_map>> mesh_rows_under(const query_context& context,
   const auto prefix = contracts::encode_key(table, table.key, value_list{first});
   const auto& field = table.fields[table.key.front()].name;
   std::vector<value_map> rows;
+  // The keys have further fields, so all that we want come after the prefix itself.
   for (auto after = prefix; rows.size() < limit;) {
     constexpr std::size_t page_rows = 64;
     TALLYMESH_TRY(const auto page,
@@ -68,6 +69,7 @@ result<bool> is_counted(const query_context& context, const value_map& vote) {
   TALLYMESH_TRY(const auto voter,
                 context.node.ledger.tables.row(members.full_name,
                                                *contracts::key_of(members, value_list{node})));
+  // A node's votes from before its last new key do not count. Without a row, it has had none.
   return !voter.row
          || cast_ms > contracts::number_in(contracts::stored_row(*voter.row), "rekeyed_ms");
 }
@@ -107,7 +109,7 @@ result<void> add_party_changes(const query_context& context, const std::string& 
                                   contracts::parties::max_at_once));
     std::ranges::transform(rows, std::back_inserter(change.parties), published_party_entry);
   }
-  // A block can decide a list between the two reads.
+  // A block can decide a list after we have read its votes, and its entries are then gone.
   std::erase_if(changes, [](const auto& change) { return change.parties.empty(); });
   return {};
 }

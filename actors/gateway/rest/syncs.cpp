@@ -92,7 +92,8 @@ result<node::sync_state::stuck_entry> stuck_entry_of(const query_context& contex
     if (const auto& name = table->fields[number].name;
         !before.empty() && find(before, name) == nullptr && find(row, name) != nullptr)
       put(before, name, *find(row, name));
-  // A process can report a row before it has learnt of its erasure.
+  // A process can report a row before it has learnt of its erasure. An anonymised row also
+  // counts as erased, so only one without anonymised fields was erased as a whole.
   std::vector<std::string> lost_fields;
   for (const auto* values : {&row, &before}) {
     TALLYMESH_TRY(const bool was_erased, is_erased(context, *table, *values));
@@ -175,6 +176,8 @@ api::sync_entry published_entry(const query_context& context,
   out.row = {std::move(row)};
   if (auto before = visible_values(context, *table, entry.before))
     out.before = api::row_or_null{std::move(before)};
+  // The reporter only gets back what it has sent, so that is not logged as a read. The audit
+  // log uses the key only to count distinct rows, so the number of the entry can stand for it.
   if (!is_reporter) context.note_row(*table, as_bytes(std::to_string(entry.number)));
   return out;
 }
@@ -226,6 +229,7 @@ result<api::sync_list> get_syncs(const call& handled) {
 result<api::sync_requests> post_sync(const call& handled, api::sync_report report) {
   TALLYMESH_TRY(auto state, sync_state_of(handled, report));
   const auto& node = handled.api.node;
+  // We must ask before `state` is moved, but can save only after the registry has it.
   const bool is_due = node.saved_syncs->is_due(state);
   const auto pending = node.syncs->set(std::move(state));
   if (!pending)
@@ -257,8 +261,10 @@ result<api::nothing> delete_sync(const call& handled) {
   const auto& caller = handled.caller;
   auto named = node.syncs->all();
   std::erase_if(named, [&](const auto& sync) { return sync.name != handled.path[0]; });
-  // An administrator can end the alarm for one whose account or database is gone. But its own
-  // `tally sync remove` must not hide another one with the same name.
+  // A synchronisation whose account or database is gone stays silent for ever, so an
+  // administrator can remove the silent ones with this name. But if the caller has one of its
+  // own with this name, the request may come from its `tally sync remove`. Then we remove only
+  // that one, so that the alarms of the others stay.
   const bool has_own =
       std::ranges::count(named, caller.full_name(), &node::sync_state::account) > 0;
   const auto is_in_charge = [&](std::string_view party) { // also of one that has moved away

@@ -30,6 +30,8 @@ api::row_entry published_row(visible_row row) {
                        .identity = to_text(row.identity),
                        .anonymised = if_any(std::move(row.anonymised))};
   auto& [place, time_ms, author] = row.last_change;
+  // Lists fill in `last_change` only on request. A single row always has its place, but time
+  // and author only on request.
   if (place.height == 0) return entry;
   entry.last_change =
       api::row_entry::change_summary{.height = place.height, .index = place.index};
@@ -55,6 +57,7 @@ struct row_stream {
   bool has_ended = false;
 
   result<std::string> next_part() {
+    // If one of the following steps fails, the stream has ended.
     has_ended = true;
     TALLYMESH_TRY(auto reader, api.reauthenticate(token));
     const query_context context(api.node, caller.with_rights(std::move(reader)),
@@ -63,6 +66,8 @@ struct row_stream {
     TALLYMESH_TRY(const auto form, form_at(context, query.table, query.height));
     has_ended = page.next.empty();
     query.page.cursor = page.next;
+    // All later parts read at the height of the first, so the stream is one snapshot. A list by
+    // an index has no height, and reads the present rows.
     query.height = page.height;
     std::string lines;
     text::json_out out(lines);
@@ -146,6 +151,9 @@ void add_hidden(api::table_summary& summary, const contracts::read_rights& right
     const auto sees = [&](const value_map& row) {
       return rights.may_select_by(table, hidden.first, row);
     };
+    // The field is not listed if the reader sees it in every row of the table. It is not listed
+    // either if the reader sees only its own rows, by party or as their author, and sees the
+    // field in all of these.
     const bool sees_own =
         std::ranges::all_of(own_rows, sees)
         && (!rights.depends_on_author(table) || covers_author(hidden.second, reader));
@@ -229,8 +237,9 @@ result<response> get_rows(const call& handled) {
   for (auto& row : page.rows)
     out.rows.push_back(published_row(std::move(row)));
   auto finished = json_response(out);
-  // Cursor and height change even if the rows do not. So only the cursor's first byte counts,
-  // which says whether there is one.
+  // The ETag should change only with the rows, but cursor and height change even if the rows do
+  // not. They are the last members of the body. So the ETag covers the body up to the first
+  // byte of the cursor, which says whether there is one: a quote, or the n of null.
   constexpr std::string_view next_key = R"("next":)";
   const std::string_view body = finished.body;
   finished.etag = etag_of(body.substr(0, body.rfind(next_key) + next_key.size() + 1));
@@ -245,6 +254,8 @@ result<api::row_entry> get_one_row(const call& handled) {
   if (with_last_change) {
     TALLYMESH_TRY(row.last_change, attribute(context, row.last_change.place));
   }
+  // A single row has null for each anonymised field, whereas lists leave these fields out
+  // (api::row_entry::anonymised).
   for (const auto& name : row.anonymised)
     put(row.fields, name, value());
   auto entry = published_row(std::move(row));

@@ -11,7 +11,8 @@ response refuse(const error& failure, const url_parameters& parameters, const re
   return fault_answer(failure, uses_1_2(received), parameters.path.at(0));
 }
 
-/// The elements of the message override the query of the URL.
+/// The elements of the message override the query of the URL: they come first in the list, and
+/// a lookup takes the first entry with its name.
 static result<freshness> freshness_of(const call& handled, const message& received,
                                       const contracts::contract& contract,
                                       const std::string& table) {
@@ -35,6 +36,8 @@ result<response> adapter::get_wsdl(const call& handled) {
 }
 
 result<void> adapter::take_message(const call_ptr& handled, const responder& respond) {
+  // Parsing a former version of the contract would hold up this worker's other requests, so
+  // such a message moves to the workers for pages.
   if (!published_.must_load(handled->context(), handled->path[0], handled->find("digest")))
     return perform(handled, respond);
   continue_on(workload::page, handled, respond,

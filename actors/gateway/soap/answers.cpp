@@ -77,7 +77,8 @@ void write_receipt(xml_out& out, const operation_status& status) {
   out.close();
 }
 
-/// Clients that send encoded messages by hand cannot read a structure.
+/// Clients that send rpc/encoded without the WSDL expect one plain value, and cannot read a
+/// structure. So they get only the id of the operation.
 void write_encoded_receipt(xml_out& out, const operation_status& status) {
   out.open("return").attribute("xmlns", "");
   out.attribute("xmlns:xsi", "http://www.w3.org/2001/XMLSchema-instance");
@@ -144,6 +145,8 @@ response rows_answer(const answer_form& form, const std::string& table,
     out.close();
   });
   if (answer) return std::move(*answer);
+  // XML cannot carry one of the values. The error names only the field, so we look for the row.
+  // A map is the marker of an unreadable value, whose text was not written.
   const auto& field = answer.error().context;
   const auto failed = std::ranges::find_if(rows, [&](const visible_row& row) {
     const auto* content = find(row.fields, field);

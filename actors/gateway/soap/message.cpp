@@ -14,6 +14,7 @@ namespace {
 constexpr text::xml_limits message_limits{
     .bytes = 2 * 1024 * 1024, .depth = 24, .nodes = 4'000};
 
+/// Whether it is a header of WS-Addressing, whose versions have different namespaces.
 bool is_addressing(const text::xml_element& header) {
   return header.space.find("/addressing") != header.space.npos;
 }
@@ -67,6 +68,8 @@ result<message> message::read(const request& request) {
   out.header_ = out.root_.child("Header");
   TALLYMESH_CHECK(out.check_header());
   out.collect(*body);
+  // In rpc/encoded, the values that are referred to are children of the body too, and can come
+  // before the operation. They have an id.
   for (const auto& each : body->children)
     if (out.operation_ == nullptr && each.attribute("id") == nullptr) out.operation_ = &each;
   if (out.operation_ == nullptr)

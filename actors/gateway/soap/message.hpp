@@ -31,7 +31,7 @@ class message {
 public:
   static result<message> read(const request& request);
 
-  /// The first element of the body, which names the operation.
+  /// The first element of the body that has no id. It names the operation.
   const text::xml_element& operation() const { return *operation_; }
   /// The element that `element` refers to, or `element` itself.
   const text::xml_element& target(const text::xml_element& element) const;
@@ -45,6 +45,8 @@ private:
   void collect(const text::xml_element& element);
 
   text::xml_element root_;
+  /// These point into the children of `root_`, which stay in place when a message is moved. A
+  /// copy would still point into the original.
   const text::xml_element* header_ = nullptr;
   const text::xml_element* operation_ = nullptr;
   std::map<std::string_view, const text::xml_element*> by_id_;

@@ -6,7 +6,8 @@
 
 namespace tallymesh::gateway::soap {
 
-/// Null if it was never in force. A source that is only proposed can take long to parse.
+/// Null if this version was never in force. mesh.sources also has sources that are only
+/// proposed, and these can take long to parse. So we first require a row in mesh.versions.
 static contract_ptr read_former(const query_context& context, const std::string& name,
                                 const std::string& version) {
   const auto row_of = [&](const std::string& table,

@@ -12,7 +12,8 @@ using contract_ptr = std::shared_ptr<const contracts::contract>;
 
 class published_contracts {
 public:
-  /// The version in force, or the former one with the digest `version`. Errors: not_found.
+  /// The former version with the digest `version`. If the contract has had none with this
+  /// digest, the version in force. Errors: not_found.
   result<contract_ptr> find(const query_context& context, const std::string& name,
                             const std::optional<std::string>& version);
   /// True if `find` would read and parse a former version, which can take long.

@@ -18,6 +18,7 @@ std::string integer_text(std::string text) {
   return text;
 }
 
+/// XML Schema allows "5." and ".5". A contract needs a digit on both sides of the point.
 std::string decimal_text(std::string text) {
   const auto point = text.find('.');
   if (point == text.npos || text.find_first_of(decimal_digits) == text.npos) return text;
@@ -26,7 +27,9 @@ std::string decimal_text(std::string text) {
   return text;
 }
 
-/// A day stays the same day in its time zone.
+/// XML Schema allows a time zone after a date: 2026-11-05+08:00. We drop it, because the client
+/// means this day in any case. To check that the rest is a time zone, we parse it behind an
+/// arbitrary time. A fraction of a second would pass that check too, so we exclude it first.
 std::string date_text(std::string text) {
   if (text.size() <= date_bytes || text[date_bytes] == '.') return text;
   if (contracts::datetime_from_text("2000-01-01T00:00:00" + text.substr(date_bytes)))
@@ -39,6 +42,7 @@ std::string datetime_text(std::string text) {
   constexpr std::int64_t day_ms = 24 * 60 * 60 * 1000;
   if (text.size() <= seconds_end) return text;
   const auto zone = std::min(text.find_first_of("Z+-", seconds_end), text.size());
+  // 24:00:00 is the midnight that ends the day, so we parse 00:00:00 and add a day.
   if (text.compare(date_bytes, 9, "T24:00:00") == 0
       && text.find_first_not_of(".0", seconds_end) == zone) {
     const auto start =
@@ -46,7 +50,7 @@ std::string datetime_text(std::string text) {
     const bool is_valid = start && *start + day_ms <= contracts::max_datetime_ms;
     return is_valid ? contracts::datetime_text(*start + day_ms) : text;
   }
-  // .NET writes seven decimals.
+  // .NET writes seven decimals, and a contract takes at most six. We cut off the others.
   if (text[seconds_end] == '.' && zone > fraction_end
       && std::min(text.find_first_not_of(decimal_digits, seconds_end + 1), text.size()) == zone)
     text.erase(fraction_end, zone - fraction_end);

@@ -14,11 +14,12 @@ using contracts::field_kind;
 using contracts::make_refusal;
 
 /// In rpc/encoded, a short message can refer to one long value many times, and so expand to any
-/// size. We stop at a size that no valid operation can have.
+/// size. We stop at the size at which the reader of JSON refuses an operation, too
+/// (max_operation_text_bytes in json_in.cpp).
 constexpr std::size_t max_value_bytes = 6 * limits::max_operation_bytes;
 constexpr std::size_t max_selecting_fields = 32;
 
-/// An unknown field is refused later.
+/// For an unknown field, any type will do, because the query refuses that field later.
 contracts::field type_of(const contracts::table& table, std::string_view name) {
   const auto* found = table.find_field(name);
   return found == nullptr ? contracts::field() : *found;
@@ -147,6 +148,8 @@ private:
       TALLYMESH_TRY(auto content, value_of(child, type));
       put(fields, child.name, std::move(content));
     }
+    // XML cannot tell an empty list from a missing one. So a required list without elements is
+    // empty, and an optional one has no value.
     for (const auto& each : declared)
       if (each.kind == field_kind::list && (!each.optional || lists.contains(each.name))) {
         TALLYMESH_CHECK(budget_.take({}));
@@ -173,6 +176,7 @@ private:
         return make_error(errc::malformed, "give either expect or expect_row, and only once");
       value expected = std::string(trim(content.text));
       if (child.name == expect_element) {
+        // The element expect has only children. A text in it is probably meant for expect_row.
         if (expected != "")
           return make_error(errc::malformed, "expect has an element for each old value; absent "
                                              "and present belong in expect_row");
@@ -192,7 +196,8 @@ private:
     TALLYMESH_TRY(auto fields, fields_in(message_.target(*row), table.fields, ignored));
     value_map arguments{{"row", std::move(fields)}, {"table", table.name}};
     TALLYMESH_TRY(const auto others, add_expect(table, /*key_is_beside=*/false, arguments));
-    // A misspelt condition must not be ignored.
+    // Any further element could be a misspelt `expect`. If we ignored it, the row would be
+    // stored without the condition.
     if (operation_.children.size() != 1 + others)
       return make_error(errc::malformed,
                         operation_.name + " has only the elements row, expect and expect_row");

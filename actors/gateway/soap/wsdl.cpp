@@ -88,6 +88,8 @@ public:
     for (const auto& each : contract_.tables)
       write_table(each);
     for (const auto& each : operations_) {
+      // write_table has written the elements of Get and List. Those of Transaction follow
+      // below.
       if (!each.write_content) continue;
       write_wrapper(each.name, each.write_content, each.labels);
       write_answer(each.name, "receipt", "Receipt");
@@ -275,6 +277,8 @@ private:
 
   void write_table(const contracts::table& table) {
     const auto row = "Row_" + table.name, page = "Page_" + table.name;
+    // A response leaves out hidden fields and values that the account cannot decrypt. Generated
+    // clients reject a row that lacks a required element, so these fields are optional.
     auto fields = table.fields;
     for (const auto& [number, readers] : table.hidden)
       fields[number].optional = true;
@@ -328,6 +332,7 @@ private:
         return std::find(fields.begin(), fields.end(), i) != fields.end();
       };
       const auto& name = table.fields[i].name;
+      // These two elements always control the page, so fields with their names cannot select.
       if (name == "limit" || name == "after") continue;
       if (has(table.key) || std::any_of(table.indexes.begin(), table.indexes.end(), has))
         write_field(*field, presence::optional, table.labels);

@@ -73,7 +73,8 @@ result<storage::row_page> row_scan::read_stored(bytes_view after, std::size_t ma
   for (std::size_t read_bytes = 0;; read_bytes += range_bytes) {
     TALLYMESH_TRY(const auto range, next_range({start, end, descending}));
     if (!range) return page;
-    // One more row shows whether a full page has a successor. `limit + 1` is 0 for SIZE_MAX.
+    // We read one more row than the page needs, which shows whether a full page has a
+    // successor. Without a limit, `limit + 1` wraps around to 0, and std::max keeps SIZE_MAX.
     TALLYMESH_TRY(auto part,
                   ledger_.tables.rows_at(table_, height_, {}, max_bytes - read_bytes,
                                          {range->from, range->to, descending},
@@ -88,6 +89,8 @@ result<storage::row_page> row_scan::read_stored(bytes_view after, std::size_t ma
     }
     page.next = std::move(part.next);
     const auto& reached = descending ? range->from : range->to;
+    // The page ends if the read has stopped inside this range, or if the range was open at its
+    // far end, so that no other can follow.
     if (!page.next.empty() || reached.empty()) return page;
     (descending ? end : start) = reached;
     if (read_bytes + range_bytes < max_bytes) continue;

@@ -31,7 +31,11 @@ result<storage::index_page> read_selected(const query_context& context,
           {{}, each.key, std::move(each.row), each.last, each.created, each.key});
     return page;
   }
-  // Only the end of a prefix can be longer, and the scan of a prefix begins there anyway.
+  // index_scan takes no range, only a prefix and the position after which it begins. So the
+  // first page passes one bound as that position, and we drop the entries beyond the other
+  // bound below. An index orders only the first bytes of its keys, so a longer `to` is no valid
+  // position. But only the end of a prefix can be so long, and a descending scan of the prefix
+  // begins there anyway.
   const bool has_end = selected.to.size() <= limits::max_ordered_index_key_bytes;
   if (after.empty() && (selected.is_descending ? has_end : selected.from != selected.prefix))
     after = selected.is_descending ? selected.to : selected.from;
@@ -173,6 +177,8 @@ result<row_page> list_rows(const query_context& context, const row_query& query)
                                 scan.is_exact() ? query.page.limit : max_page_rows));
     for (auto& entry : stored.entries) {
       const contracts::row_identity row{entry.row_key, entry.created};
+      // A full page ends only when another visible row follows. We peek at that row, because
+      // the reader does not get it, so it must be neither decrypted nor logged.
       if ((page.rows.size() == query.page.limit || page_bytes > context.page_bytes)
           && visible.peek(row, entry.row))
         return finish();
@@ -233,6 +239,9 @@ result<access_report> explain_access(const query_context& context, const row_nam
       &entry.declared,
       contracts::explain_access(entry, *table, subject, is_author, key_values)};
   if (subject.is_admin) report.roles.emplace(contracts::admin_role);
+  // contracts::explain_access has told what the contract gives. The rest is decided outside the
+  // contract: an auditor cannot write, the rule "books" can give the right to read (the first
+  // entry), and a disabled account has no rights.
   const bool is_read_only =
       !subject.is_admin && subject.has_role(contracts::audit::auditor_role);
   if (auto& read = report.rights.front();

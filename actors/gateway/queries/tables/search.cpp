@@ -22,7 +22,8 @@ public:
              std::vector<search_hits::row>& hits)
       : context_(context), text_(text), hits_(hits) {}
 
-  /// Whole keys come first, so that the limit does not cut them off.
+  /// Each kind of search goes through all tables before the next kind begins. So rows whose
+  /// whole key matches come first, and weaker hits cannot fill the page before them.
   result<void> run() {
     for (const auto step : {&row_search::by_key, &row_search::by_index, &row_search::by_prefix})
       for (const auto& [name, contract] : context_.rules->contracts())
@@ -74,7 +75,9 @@ private:
   /// Makes only queries that the reader could make itself, so it reveals nothing more.
   result<void> by_index(contracts::visible_rows& visible) {
     const auto& table = visible.table();
-    // Rows of other authors would have to be read and skipped.
+    // Built-in contracts are not searched by index. Nor are tables in which the reader sees
+    // rows as their author, because the rows of other authors would have to be read and
+    // skipped.
     if (context_.rules->owner_of(table).native || context_.rights.depends_on_author(table))
       return {};
     const auto enough = hits_.size() + max_hits_per_table;
@@ -115,7 +118,8 @@ private:
     return fields;
   }
 
-  /// A condition for each value of the field of party_in in the rows that the reader sees.
+  /// A condition for each value of the field of party_in in the rows that the reader sees. We
+  /// read one row of each owner, and then jump to the keys above this owner.
   result<conditions> visible_owners(const contracts::table& table) {
     const auto& name = table.fields[table.key[0]].name;
     conditions owners, later;
@@ -159,6 +163,8 @@ private:
       const bool is_prefix = i + 1 == parts.size() && field.kind == contracts::field_kind::text;
       range.conditions.push_back(
           {field.name, is_prefix ? relation::gte : relation::eq, parts[i]});
+      // U+10FFFF is the highest code point, so this bound lies above the texts with this
+      // prefix.
       if (is_prefix)
         range.conditions.push_back({field.name, relation::lte, parts[i] + "\U0010FFFF"});
     }

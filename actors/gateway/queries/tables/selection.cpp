@@ -97,7 +97,8 @@ result<selection> select_by(const contracts::table& table, const typed_condition
   const auto prefix = contracts::encode_key(table, fields, values);
   selection out{index, prefix, prefix, successor(prefix)};
   auto bounds = conditions.bounds;
-  // As in SQL, a missing value is in no range.
+  // As in SQL, a missing value is in no range. It sorts before all others, so we add the bound
+  // "greater than null".
   if (conditions.ranged && table.fields[*conditions.ranged].optional)
     bounds.emplace_back(relation::gt, value());
   values.emplace_back();
@@ -106,6 +107,8 @@ result<selection> select_by(const contracts::table& table, const typed_condition
     auto key = contracts::encode_key(table, fields, values);
     if (key.size() > limits::max_ordered_index_key_bytes)
       return unanswerable(errc::too_large, "the values of a range have more than 253 bytes");
+    // The selection is [from, to), and many keys can begin with the values of a bound. For >
+    // and <=, the border lies behind all of these keys.
     if (is == relation::gt || is == relation::lte) key = successor(std::move(key));
     if (is == relation::gt || is == relation::gte)
       out.from = std::max(out.from, key);
@@ -138,6 +141,8 @@ result<selection> select_visible(const contracts::read_rights& rights,
   if (is_in_past)
     return unanswerable(errc::unsupported, "with `at`, rows can be selected only by their key, "
                                            "because indexes hold only the present");
+  // A scan by key can jump over the rows of other owners (row_scan), but in an index they lie
+  // between those of the reader. So the conditions must name an owner whose rows it may read.
   if (!skips_nothing && !by_author)
     return make_error(errc::forbidden,
                       rights.reader.full_name() + " may use an index of " + table.full_name

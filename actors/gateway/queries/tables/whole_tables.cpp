@@ -21,9 +21,12 @@ namespace {
 constexpr std::size_t max_compared_rows = 2'000'000;
 /// Rows that are read at once. A long read would block all others while the ledger grows.
 constexpr std::size_t part_bytes = 128 * 1024;
-constexpr std::size_t min_part_rows = 100; ///< what a part counts at least
+/// A part counts as at least so many rows. Otherwise parts with few or no rows, such as those
+/// of deleted keys, would never end a page.
+constexpr std::size_t min_part_rows = 100;
 constexpr std::size_t max_question_bytes = 1024 * 1024;
-/// A page of digests reads as much as so many pages of rows, which takes up to a second.
+/// One page of digests reads as many bytes as this number of pages of rows. That takes up to a
+/// second.
 constexpr std::size_t digested_pages = 16;
 
 /// The content of a cursor of digests, so that the node keeps nothing between pages.
@@ -69,7 +72,8 @@ result<void> check_question(const comparison::question& question,
       || !std::ranges::is_sorted(question.wanted))
     return make_error(errc::malformed,
                       "fields and fingerprints must be sorted, fields once each");
-  // Each row is compared with all of them, so there may not be more than the table has.
+  // The work for each row grows with the number of fields in the question, so we accept only
+  // fields that the table has.
   for (const auto& name : fields_in(question))
     if (table.find_field(name) == nullptr)
       return contracts::make_refusal(outcome::unknown_field, table.full_name + " has no field '"
@@ -190,7 +194,9 @@ result<table_page> read_snapshot(const query_context& context, const std::string
   const auto has_room = [&] {
     return page_bytes < context.page_bytes && context.may_convert_more();
   };
-  // Pages do not end at other authors' rows: see list_rows.
+  // A page that ended after a fixed amount of stored rows would reveal how many hidden rows of
+  // other authors it has skipped. So, as in list_rows, we read on until the page is full, or up
+  // to `max_page_reads` times its size.
   const auto read_bytes = std::min(part_bytes, context.page_bytes);
   for (auto reads = max_page_reads * (context.page_bytes / read_bytes);
        keys.empty() && reads > 0 && has_room(); --reads) {
@@ -199,6 +205,8 @@ result<table_page> read_snapshot(const query_context& context, const std::string
     after = std::move(read.next);
     if (after.empty()) break;
   }
+  // With `keys`, the loop above has not run, and the cursor is the last key that was looked up.
+  // Each key is read as a range of its own: [key, key followed by a zero byte).
   std::ranges::sort(keys);
   for (const auto& key : keys) {
     if (key <= after) continue;
@@ -235,6 +243,8 @@ result<table_digests> digest_tables(const query_context& context, block_height h
   auto reads = digested_pages * (context.page_bytes / read_bytes);
   for (const auto& table : tables) {
     page.rows_stored += table.records;
+    // The tables are sorted by name. We skip those of earlier pages, and those after the end of
+    // this page, but `rows_stored` counts them all.
     if (table.table < at.table || !page.next.empty()) continue;
     if (table.table != at.table) at = {table.table, {}, at.earlier_rows + at.sum.records};
     for (; !at.sum.done && reads > 0; --reads)
@@ -272,8 +282,8 @@ result<bytes> compare_rows(const query_context& context, const std::string& tabl
       context.cursor_binding(*declared, "comparison", as_bytes(std::to_string(height)));
   const bool is_first = question.after.empty();
   TALLYMESH_TRY(auto after, is_first ? bytes() : context.position_of(question.after, binding));
-  TALLYMESH_TRY(const auto erased_through,
-                ledger.erasures.unreadable_through()); // erasing changes the past
+  // An erasure also removes rows from past heights, so fingerprints from before it are void.
+  TALLYMESH_TRY(const auto erased_through, ledger.erasures.unreadable_through());
   TALLYMESH_TRY(const auto rights, rights_digest(context, table));
   const auto name = hash(digest_kind::request, {encode(question.subject), binding,
                                                 encode(erased_through), rights.raw});
@@ -298,7 +308,9 @@ result<bytes> compare_rows(const query_context& context, const std::string& tabl
   } while (!after.empty() && compared < max_compared_rows
            && responder.held() < context.page_bytes && context.may_convert_more());
   fingerprints->all = responder.all();
-  TALLYMESH_CHECK(context.reader.trail->commit()); // later answers do not read these rows again
+  // Later answers come from the cache, and do not read and log these rows again. So the audit
+  // log must have them before the cache does.
+  TALLYMESH_CHECK(context.reader.trail->commit());
   if (is_first && after.empty()) hashed.keep(name, fingerprints);
   return with_whole_rows(context, *declared,
                          responder.finish(height, context.cursor_at(after, binding)));
