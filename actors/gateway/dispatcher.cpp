@@ -48,6 +48,8 @@ screened refuse_url(const route_match& match) {
 
 result<void> check_audience(const backend& node, const access_rule& access,
                             const principal& sender) {
+  // The party whose administrator or auditor the sender must be. A hosted party administers
+  // itself, except on routes that concern the whole node.
   const auto& party = sender.is_hosted() && !access.is_for_node() ? sender.party : node.name;
   const auto refused = [&](const std::string& rank, const std::string& advice) {
     return make_error(errc::forbidden,
@@ -84,8 +86,12 @@ result<void> start(const route& found, workload kind, const call_ptr& handled,
   });
 }
 
-/// Sends errors in the form of the route. Neither a quick worker nor `submissions` may compress
-/// a long response.
+/// Returns the callback that takes the outcome of a handler. It commits the audit trail, turns
+/// an error into the form of the route's protocol, and sends the response.
+///
+/// The callback runs on the thread that has the outcome. For quick and bulk requests, that can
+/// be a quick worker or the actor `submissions`, for which other clients wait. So a bulk worker
+/// compresses their long responses.
 responder responder_for(const route& found, const call_ptr& handled, workload kind,
                         answer_function answer) {
   const bool offloads = (kind == workload::quick || kind == workload::bulk)
@@ -151,6 +157,9 @@ screened dispatcher::decide(const request& head, route_match& match,
   if (found && found->access.open_to == audience::anyone)
     return accept(*found, {std::move(*match.parameters), api_, {{}, trail}, {}});
   if (found && token.empty() && found->protocol.find_token) {
+    // The protocol has its own place for the token, which can be in the body. If the head has
+    // no other credentials, we ask for a limited body, and see the request again with it. An
+    // address that has failed too often cannot make us read one.
     const auto max_body_bytes = found->protocol.max_body_without_token;
     if (max_body_bytes > 0 && !head.has_body && head.authorization.empty()
         && !certified(head, found)
@@ -158,7 +167,8 @@ screened dispatcher::decide(const request& head, route_match& match,
       return {.unknown_body_bytes = max_body_bytes};
     token = found->protocol.find_token(head);
   }
-  // Neither of these may be newer than the account that we look up below; see barred_error.
+  // We read these two before we look up the account. Otherwise the node could catch up in
+  // between, and we would judge an outdated account by the new state; see barred_error.
   const bool is_bootstrapping = api_.node.is_bootstrapping();
   const auto rules = api_.node.rules();
   // The token is checked first, so that others do not even learn which paths exist.
@@ -173,6 +183,8 @@ screened dispatcher::decide(const request& head, route_match& match,
   if (allowed) allowed = count_administration(*sender, found);
   if (!allowed) {
     trail->fail(allowed.error());
+    // With a sender, an XML route answers in the sender's envelope, mostly with the status 200.
+    // We pass none for a sender that is forbidden, so that it gets a plain 403.
     return refuse(match, head, allowed.error(),
                   allowed.error().code == errc::forbidden ? nullptr : &*sender);
   }
@@ -181,6 +193,7 @@ screened dispatcher::decide(const request& head, route_match& match,
                 api_,
                 {std::move(*sender), trail, is_session && !head.reveals},
                 std::move(token)};
+  // A cookie can be stolen, so a session may send only the operations that the console needs.
   if (is_session)
     accepted.restriction = [&api = api_, caller = accepted.caller,
                             is_recent =
@@ -215,7 +228,9 @@ screened dispatcher::decide_for_job(const job_ticket* job, route_match& match,
 }
 
 std::optional<principal> dispatcher::certified(const request& head, const route* found) const {
-  // Another site can make a browser send a form with its certificate. Browsers name that site.
+  // Another site could make a browser send a form, and the browser would present its
+  // certificate. A browser then adds the header Origin, so we accept a certificate only without
+  // that header.
   if (!found || !found->access.takes_certificates || head.certificate.empty()
       || !head.origin.empty())
     return std::nullopt;
@@ -226,6 +241,9 @@ result<void> dispatcher::check_sender(const principal& sender, const route* foun
                                       const contracts::mesh_facts& mesh,
                                       bool is_bootstrapping) const {
   const auto& node = api_.node;
+  // A new node is not among the parties until it has caught up. A node that bootstraps serves
+  // only diagnostic routes, and does not report that an account is barred: its tables may be
+  // outdated, and `tally sync` would empty its mirrors for nothing.
   if (node.lane >= mesh.parties.size()
       || (is_bootstrapping
           && (!found || !found->access.is_diagnostic || !sender.barred.empty())))
@@ -235,6 +253,7 @@ result<void> dispatcher::check_sender(const principal& sender, const route* foun
                      + "); try again later, or use another node",
                  catching_up};
   if (!sender.barred.empty()) return barred_error(sender, mesh);
+  // The caller refuses an unknown path, now that the sender is known.
   if (!found) return {};
   TALLYMESH_CHECK(check_audience(node, found->access, sender));
   if (!found->access.needs) return {};
@@ -248,6 +267,7 @@ result<void> dispatcher::count_administration(const principal& sender, const rou
   using namespace std::chrono;
   constexpr std::int64_t burst = 300, cost_s = 60;
   if (!sender.is_hosted() || !found || found->audit.kind != "administration") return {};
+  // The bucket counts seconds: it gains one each second, and a request costs 60.
   auto& bucket = administrations_.try_emplace(sender.home, burst * cost_s, 1).first->second;
   if (bucket.take(cost_s, floor<microseconds>(steady_clock::now().time_since_epoch()).count()))
     return {};
@@ -274,12 +294,14 @@ screened dispatcher::accept(const route& found, call accepted) {
   const bool is_open = found.access.open_to == audience::anyone;
   const auto account = is_open ? std::string() : accepted.caller.share_name();
   if (found.protocol.takes_parts) accepted.progress = std::make_shared<std::any>();
-  // Before the request counts as in flight, so that a flood of refused ones takes no room.
+  // We reserve the slot for a page or a scan now, before the connection counts the request as
+  // in flight. So a flood of requests that get no slot takes no room from quick ones.
   auto reserved = api_.reserve(found.runs_on(accepted), account);
   if (!reserved) return {problem(reserved.error())};
   auto handle = [&found, is_open, account, accepted = std::move(accepted),
                  slot = std::move(*reserved)](request received,
                                               answer_function answer) mutable {
+    // The next part needs `accepted` again, so only the last part may move it.
     const auto handled = received.is_partial ? std::make_shared<call>(accepted)
                                              : std::make_shared<call>(std::move(accepted));
     handled->request = std::move(received);
@@ -294,7 +316,8 @@ screened dispatcher::accept(const route& found, call accepted) {
         return start(found, kind, handled, respond);
       });
     };
-    // Probes need no worker, so they are answered however busy those are.
+    // Routes that are open to anyone start on this thread. So probes are answered however busy
+    // the workers are. Logins pass themselves to a worker, in console::for_strangers.
     if (is_open) return respond.guard(step);
     handled->api.run(kind, account, respond, std::move(step));
   };

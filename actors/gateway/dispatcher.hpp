@@ -1,6 +1,6 @@
 // Decides on each request from its head: finds the route, identifies the sender and applies the
 // access rule. Then it passes the request to a worker. Runs on the thread of the HTTP server,
-// and never reads the ledger.
+// so it reads the ledger only to check that a token has not been replaced.
 //
 // The order of the checks matters. We refuse an invalid token before an unknown path, so that a
 // stranger does not learn which paths exist. We check the token before the body is read, so

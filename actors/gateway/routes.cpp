@@ -41,6 +41,9 @@ constexpr access_rule with_certificates(access_rule rule) {
   return rule;
 }
 
+// The rules that the table uses most. `writers` admits a session of the console only with its
+// proof, and `programs` admits no session. `systems` are programs that may show a TLS
+// certificate instead of a token. `strangers` are people who are about to log in.
 constexpr access_rule probes{anyone};
 constexpr access_rule strangers{anyone, session_use::starts};
 constexpr access_rule readers = reading(accounts);
@@ -53,13 +56,15 @@ constexpr access_rule key_holders = reading({node_admins, session_use::refused})
 constexpr audit_rule as_read{"read"}, as_search{"search"}, as_export{"export"},
     as_comparison{"comparison"}, as_subscription{"subscription"}, as_login{"login"},
     as_administration{"administration"};
+// The second text says why a request of such a route normally gets no entry in the audit log.
 constexpr audit_rule monitoring{"read", "it concerns the state of nodes, and programs poll it"};
 constexpr audit_rule metadata{"read", "it shows no rows, but what all accounts may know"};
 constexpr audit_rule submitting{"read", "its operations get entries of the kind write"};
 constexpr audit_rule beside_login{"login", "it starts no session"};
 constexpr audit_rule polling{"subscription", "a poll without rows shows nothing"};
 
-/// The past of a row is found through its history.
+/// The present row is one quick read. Its past is found through its history, so a request for
+/// that counts as a page.
 workload by_height(const call& handled) {
   return handled.find("at") || handled.find("last_change") ? workload::page : workload::quick;
 }
@@ -341,9 +346,11 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
 }
 
 result<void> check_message_paths(const std::vector<configs::xml_config>& messages) {
+  // No handler is called, so the routes need no sessions.
   const auto routes = make_routes(nullptr, {});
   for (const auto& each : messages) {
     const auto match = match_route(routes, "POST", each.path);
+    // Only not_found says that the path is free. The node may also have it for another method.
     if (match.found || match.parameters.error().code != errc::not_found)
       return make_error(errc::bad_config,
                         "xml.path: " + configs::in_quotes(each.path)

@@ -39,6 +39,7 @@ struct audit_state {
     // that is set far ahead would remove the whole log.
     if (is_new_minute)
       node.audit->remove_expired(std::min(now_ms, node.status().last_block_ms));
+    // The sums are written once a minute. After a failed write, we try each second.
     store(is_new_minute || !node.audit->problem().empty());
   }
   ~audit_state() {

@@ -138,6 +138,7 @@ std::vector<node::token_use> token_uses(const node::context& context, live_token
                         times->first_seen_ms,
                         times->last_used_ms,
                         {}};
+    // A token is valid until the end of its last day.
     if (entry.last_day)
       use.expires_ms =
           milliseconds(sys_days(*entry.last_day).time_since_epoch() + days(1)).count();
@@ -164,6 +165,8 @@ void ask_introspector(const node::context_ptr& context, const callback<report_pt
       make_error(errc::unavailable, "the node's introspector does not answer");
   const auto introspector_actor = context->children.find("introspector");
   if (!introspector_actor) return done(no_answer);
+  // Only an actor can receive the reply, and the caller must not block. So we spawn one for
+  // this request.
   introspector_actor->home_system().spawn(
       [=](caf::event_based_actor* self, const caf::actor& introspector) {
         self->request(introspector, std::chrono::seconds(3), node::report_atom::value)
@@ -182,6 +185,7 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
   node.recoveries = genesis.recoveries;
   node.first_voter_set = genesis.first_voter_set();
   node.first_rules = context->executor.base();
+  // Derived from a secret of the node, so that cursors stay valid after a restart.
   node.cursors = hash(digest_kind::record, {as_bytes("cursors"), context->link_key.seed()}).raw;
   node.keys = std::make_shared<unwrapped_keys>(context->keyring);
   node.audit = context->audit;
@@ -206,6 +210,7 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
                                                            / "comparisons.json");
   node.expiries = [context] { return context->expiries.get()(); };
   node.usage = [context] { return context->usage.report(*context->mesh(), wall_clock_ms()); };
+  // These two point into the context, and keep the whole context alive.
   node.syncs = {context, &context->syncs};
   node.observed_syncs = {context, &context->observed_syncs};
   context->comparisons.set([registry = node.comparisons] { return registry->reports(); });
@@ -236,6 +241,7 @@ void publish_expiries(node::context& context, const tokens_ptr& tokens,
   context.expiries.set([&context, tokens, tls = front.certificate_expiry()] {
     using namespace std::chrono;
     std::vector<node::expiry> all;
+    // An expiry without an account is that of the TLS certificate.
     if (tls) all.push_back({"", *tls});
     refresh_or_log(*tokens);
     for (const auto& [day, name] : tokens->current()->last_days())

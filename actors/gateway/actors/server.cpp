@@ -34,11 +34,14 @@ struct server_state {
   std::function<void()> when_drained; ///< set while it waits for the last connections
   std::int64_t probes = 0;
 
+  /// Tasks that this thread queues wake no worker by themselves; see `defers_waking`.
   void after_events() {
     for (auto& each : parts->pools)
       each.queue.wake();
     if (when_drained && front->connections() == 0) std::exchange(when_drained, nullptr)();
   }
+  /// Closing the connections runs their handlers, which can queue tasks. So we wake the workers
+  /// once more.
   ~server_state() {
     when_drained = nullptr;
     front.reset();
@@ -91,12 +94,14 @@ caf::behavior server_behavior(server_actor* self, assembly_ptr parts) {
   state.parts = parts;
   node::prepare(self);
   defers_waking = true;
+  // The flag outlives the actor, so it can still be set after a restart.
   parts->api.is_stopping = false;
   state.front.emplace(self->io(), parts->settings.front, front_hooks_of(*parts));
   self->send(self, probe_atom::value);
   self->set_exit_handler([self](const caf::exit_msg&) { begin_drain(self); });
   return {
-      // We listen only now, because the actors that serve requests did not exist before.
+      // We listen only now, because the actors that serve requests did not exist before. The
+      // message comes again when other actors restart; then we have a port already.
       [self](node::wired_atom, const node::wiring_ptr&) {
         if (self->state.front->bound_port() == 0) start_listening(self);
       },

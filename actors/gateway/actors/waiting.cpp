@@ -29,6 +29,8 @@ void set_alarm(auto* self) {
 void expire(auto* self, std::int64_t alarm_ms) {
   const auto now = steady_clock::now();
   self->state.alarm.rang(self, alarm_ms, in_ms(now));
+  // The alarm counts in whole milliseconds, so it can ring just before the deadline. We round
+  // up, or we would set it again and again with a delay of 0.
   self->state.waiting->expire(std::chrono::ceil<std::chrono::milliseconds>(now));
   set_alarm(self);
 }
@@ -149,6 +151,7 @@ caf::behavior submissions_behavior(submissions_actor* self, assembly_ptr parts) 
       [self](node::flush_atom) { send_outgoing(self); },
       [&state](const std::vector<waiting_client_ptr>& clients,
                const std::vector<admission>& all) {
+        // The mempool answers for a whole group, in the order in which its clients joined.
         std::span verdicts = all;
         for (const auto& client : clients) {
           const auto count = client->forwarded.size();
@@ -208,6 +211,7 @@ caf::behavior subscriptions_behavior(introspector::inspected_actor<subscriptions
       });
   const auto enter = [self, &state](auto& waiting) {
     state.waiting->enter(std::move(waiting));
+    // `release_atom` comes only once, so whoever arrives after it is released here.
     if (state.parts->api.is_stopping) state.waiting->stop_waiting();
     set_alarm(self);
   };
@@ -220,6 +224,8 @@ caf::behavior subscriptions_behavior(introspector::inspected_actor<subscriptions
       [enter](waiting_read& read) { enter(read); },
       [&state](consensus::read_round_ended ended) { state.waiting->round_ended(ended.round); },
       [&state](const node::execution_ptr& block) {
+        // The block goes into the cache first, where the subscribers that we wake will look for
+        // it.
         state.parts->api.events.executed(block);
         state.waiting->executed(*block);
         state.follow_moves();

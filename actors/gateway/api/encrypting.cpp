@@ -43,6 +43,8 @@ void node_api::encrypt(const requester& author,
                        std::chrono::milliseconds timeout, bool is_for_signing,
                        const callback<encrypted_operations>& done) {
   const auto now = std::chrono::steady_clock::now();
+  // The job may first wait for readers. After that, it has the client's timeout to share its
+  // keys, but at least `reader_patience`, however short that timeout is.
   const auto job = std::make_shared<encryption_job>(encryption_job{
       author,
       is_for_signing,
@@ -64,10 +66,14 @@ void node_api::encrypt(const requester& author,
 /// Only the attempt that succeeds changes the operations.
 void node_api::continue_encrypting(const std::shared_ptr<encryption_job>& job,
                                    const callback<encrypted_operations>& done) {
+  // We ignore how a wait has ended. After a timeout, the next attempt goes on without the
+  // reader's key, or with the tables that we have.
   const auto resume = [=, this](const auto&) {
     run(workload::bulk, job->author.share_name(), done,
         [=, this] { continue_encrypting(job, done); });
   };
+  // We read the height before the tables, so that we do not miss a block that is stored during
+  // the attempt.
   const auto height = node.height();
   const auto context = query_as(job->author);
   auto& [operations, requests, values] = job->output;
@@ -90,6 +96,8 @@ void node_api::continue_encrypting(const std::shared_ptr<encryption_job>& job,
   }
   for (auto& [index, refusal] : *refusals)
     operations[index].content = std::move(refusal);
+  // These digests need the clear values, so they come before `apply`. Only a signed operation
+  // already has ciphertexts, which clear_request_digest decrypts.
   requests.resize(operations.size());
   for (std::size_t i = 0; i < operations.size(); ++i)
     if (auto& each = operations[i]; each.content && each.client_id && each.encrypted_values > 0)

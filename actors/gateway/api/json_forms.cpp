@@ -39,6 +39,7 @@ api::receipt published(const receipt& executed, std::string_view lane,
         + " was admitted with a key, so its accounts must sign actions that "
           "settle; send it again "
           "with a new id, signed with the account's key (`tally` with --sign-with)";
+  // A successful receipt has a step only if some rows of a set were refused.
   if (out.ok && out.step) { // a client that checks only `ok` must not miss this
     out.ok = false;
     out.result = "rows_refused";
@@ -53,6 +54,9 @@ api::receipt published(const receipt& executed, std::string_view lane,
 }
 
 static api::erase_event published(const erase_event& erased, std::int64_t time_ms) {
+  // An order can name a key that the row has left, and that another row may have now. We
+  // publish it as `earlier_key`, so that a client that knows only `key` does not erase the
+  // wrong row.
   const auto& reach = erased.reach;
   api::erase_event out{.table = erased.table,
                        .key = published_key(reach.is_earlier_key ? value() : erased.key),

@@ -40,6 +40,7 @@ load_history::window load_history::last_hour(time_point now) const {
   const std::lock_guard lock(mutex_);
   // A step that has just ended is no gap, although it is not recorded yet.
   if (last_end_ + step == hour.end) hour.end = last_end_;
+  // The ring can hold steps that are older than an hour, and places that were never written.
   for (const auto& [end, sample] : ring_)
     if (const auto age = static_cast<std::size_t>((hour.end - end) / step);
         age < length && end != time_point())

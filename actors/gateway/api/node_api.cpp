@@ -18,6 +18,7 @@ result<void> check_role(const backend& node,
                         const std::vector<contracts::checked_operation>& operations) {
   using contracts::node_role;
   const auto role = node.rules()->mesh().parties.at(node.lane).role;
+  // A retired node must not advise to try again later, so it gets its own error below.
   if (role != node_role::retired && node.is_replaying())
     return make_error(errc::unavailable,
                       "this node is catching up; try again later, or use another node");
@@ -27,6 +28,7 @@ result<void> check_role(const backend& node,
   if (role != node_role::leaving)
     return make_error(errc::unavailable,
                       "this node is still joining the mesh; try again later");
+  // An operation without content holds an error, and never reaches the mempool.
   const auto is_allowed = [](const contracts::checked_operation& each) {
     return !each.content
            || (each.content->contract == "mesh" && each.content->action.ends_with("_node"));
@@ -59,6 +61,8 @@ void refuse_for_auditor(const principal& author,
   }
 }
 
+/// Turns the result for a single operation into its status. A refusal becomes an error, and so
+/// does a wait that the gateway has ended early.
 result<operation_status> only_status(submission_result result) {
   auto& status = result.operations.front();
   if (status.state == operation_state::refused) return std::move(status.refusal);
@@ -137,6 +141,9 @@ void node_api::submit_encrypted(const requester& author, encrypted_operations en
     }
     status.id = content->id;
     std::copy_n(&salts[i * sizeof(content_salt)], sizeof(content_salt), content->salt.begin());
+    // A client that has chosen the id may have used it before. The first digest tells whether a
+    // receipt belongs to this attempt. The second is the same in all attempts, and tells a
+    // repetition from another operation with the same id.
     if (const auto& clear = encrypted.clear_requests[i]; client_id)
       client->requests[i] = {
           request_digest(*content),
@@ -162,7 +169,8 @@ void node_api::submit_one(const requester& author, contracts::checked_operation 
                           wait_options wait, const callback<operation_status>& done) {
   if (!operation.content) {
     warn_if_executed(author, operation);
-    author.trail->fail(operation.content.error()); // an XML message gets 200
+    // The dispatcher would miss this failure, because an XML message gets 200 also for errors.
+    author.trail->fail(operation.content.error());
     return done(operation.content.error());
   }
   std::vector<contracts::checked_operation> operations;
@@ -178,6 +186,7 @@ void node_api::find_operation(const requester& reader, const account_id& author,
   client->is_lookup = true;
   client->result.operations = {{id}};
   client->requests.resize(1);
+  // `submissions` knows no names of accounts, so we replace its not_found by this text.
   auto unknown = no_such_operation(account_name(node.rules()->mesh(), author), id);
   hand_over(reader, client, wait,
             [done, unknown = std::move(unknown)](result<submission_result> found) {
@@ -242,6 +251,7 @@ void node_api::await_receipts(const requester& caller, const waiting_client_ptr&
         for (auto& status : moved->operations) {
           if (!status.receipt) continue;
           contracts::withhold_from(caller, *status.receipt);
+          // What an action returns can contain rows, so the audit log counts it as a read.
           if (result_among(status.receipt->events)) caller.trail->add_action_result();
         }
         done(std::move(*moved));
@@ -261,7 +271,8 @@ void node_api::complete_receipts(const account_id& author, submission_result& re
   for (auto& status : result.operations) {
     if (!status.receipt) continue;
     auto& executed = *status.receipt;
-    // It may have expired because this node set its valid_until by a wrong clock.
+    // This node may have set valid_until by a wrong clock. So the detail tells the client what
+    // the node knows of a problem with its clock.
     if (executed.lane == node.lane
         && (executed.result == outcome::expired
             || executed.result == outcome::valid_too_long)) {
@@ -301,6 +312,8 @@ result<bool> node_api::is_fresh(const freshness& required) const {
 
 void node_api::await_tables(const freshness& required, const callback<void>& done) {
   const auto deadline = std::chrono::steady_clock::now() + required.timeout;
+  // For consistency=latest, we first wait for a round of S35, whose end is reported as
+  // `wakeup::reason::block`. Then we wait for `min_height`, within the same deadline.
   if (required.level != consistency::latest)
     return await_height(required.min_height, deadline, done);
   const auto on_wakeup = [=, this](result<wakeup> woken) {
@@ -367,6 +380,7 @@ void node_api::read_events(const std::shared_ptr<event_subscription>& subscripti
   };
   const auto read_batch = [=, this]() -> result<void> {
     auto& [subscriber, token, filter, at, level, poll_for] = *subscription;
+    // We only check that the token is still valid. `events.read` looks up the present rights.
     TALLYMESH_CHECK(reauthenticate(token));
     TALLYMESH_CHECK(check_staleness(level));
     TALLYMESH_TRY(const auto head, node.ledger.head());
@@ -376,6 +390,8 @@ void node_api::read_events(const std::shared_ptr<event_subscription>& subscripti
     TALLYMESH_TRY(batch.events,
                   events.read(subscriber, filter, at,
                               poll_for ? limits.poll_bytes : limits.stream_part_bytes));
+    // An empty batch leaves at once if the subscriber is far behind, or if the read has stopped
+    // before the head. It moves the subscriber's position.
     if (!batch.events.empty() || batch.blocks_behind > 0 || at.height <= head.height)
       done(std::move(batch));
     else
@@ -398,6 +414,7 @@ void node_api::poll_inbox(const requester& subscriber, const std::string& token,
   if (!present) return done(present.error());
   const auto head = node.ledger.head();
   if (!head) return done(head.error());
+  // The head is read before the page. A block that is stored in between then wakes us below.
   auto page = read_inbox(query_as(subscriber.with_rights(*present)), query);
   if (!page && needs_archive_worker(page.error()))
     return run(workload::archive, account, done,

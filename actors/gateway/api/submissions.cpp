@@ -74,6 +74,8 @@ void waiting_client::keep(std::size_t index, const receipt& executed,
     result.repeated.emplace_back(index, sent->identity);
   status.state = operation_state::finalized;
   status.receipt = executed;
+  // Once the events for this client have passed the limit, we drop those of further receipts,
+  // and report only their number.
   if (result.event_bytes > max_event_bytes)
     status.events_left_out = std::exchange(status.receipt->events, {}).size();
   for (const auto& each : status.receipt->events)
@@ -91,17 +93,24 @@ waiting_client::find_executed(const storage::ledger& ledger, bool all,
     ids.push_back(*result.operations[i].id);
   }
   if (ids.empty()) return {};
+  // If this read fails, we treat the operations as new. That is safe, because the executor
+  // checks their ids again.
   const auto was_executed = ledger.receipts.executed(author, ids);
-  if (!was_executed) return {}; // the executor checks again
+  if (!was_executed) return {};
+  // Receipts in the archive can be slow to read, and a request can repeat thousands of them.
+  // This deadline keeps it from occupying the worker for long.
   const auto read_deadline = std::chrono::steady_clock::now() + std::chrono::seconds(10);
   for (std::size_t i = 0; i < ids.size(); ++i) {
     if (!(*was_executed)[i]) continue;
     const auto executed = ledger.receipts.find(ids[i], author);
     if (!executed) {
       const auto& failure = executed.error();
+      // node_api::read repeats the search on a worker that may wait for the archive.
       if (storage::would_wait(failure)) return failure;
       const bool has_archive_failed = storage::is_archived(failure);
       if (is_lookup && !has_archive_failed) return failure;
+      // `submissions` counts the open operations of a waiting client, and a refusal here would
+      // make that count wrong. So such an operation stays open, as it does after other errors.
       if (has_archive_failed && !is_waiting)
         refuse(result.operations[indexes[i]], unreadable_receipt(failure));
       continue;
@@ -146,6 +155,8 @@ submissions::submissions(const storage::ledger& ledger, submission_limits limits
 /// function checks it up to `height_`, and `executed` gets the blocks after that.
 void submissions::enter(const waiting_client_ptr& client) {
   refuse_reused_ids(*client);
+  // We ignore an error of this search. The operations then stay open, and at worst the client
+  // waits until its deadline.
   if (height_ > client->checked_height)
     client->find_executed(ledger_, /*all=*/false,
                           [&](std::size_t index, const receipt& executed) {
@@ -171,12 +182,16 @@ void submissions::refuse_reused_ids(waiting_client& client) const {
   for (std::size_t i = 0; i < client.requests.size(); ++i) {
     if (!client.requests[i] || !client.is_open(i)) continue;
     auto& status = client.result.operations[i];
+    // An earlier operation has no identity if the node has generated its id. Then we cannot
+    // compare the two.
     if (const auto* earlier = recent_.find(client, i);
         earlier && *earlier && *earlier != client.identity(i))
       refuse(status, id_taken(*status.id));
   }
 }
 
+/// Passes on only the open operations. They are moved to the front of the list, and `forwarded`
+/// notes their indexes, so that `admitted` can match the verdicts.
 void submissions::forward(const waiting_client_ptr& client) {
   auto operations = std::move(client->operations);
   auto& forwarded = client->forwarded;
@@ -262,6 +277,7 @@ void submissions::read_skipped_blocks() {
         [&](std::size_t index, const receipt& executed) { settle(*client, index, executed); });
     if (client->open == 0) complete.push_back(client);
   }
+  // `finish` changes `by_deadline_`, so it cannot be called in the loop above.
   for (const auto& client : complete)
     finish(client);
 }
@@ -280,6 +296,8 @@ void submissions::leave(const waiting_client_ptr& client) {
   client->is_waiting = false;
   client->quota_share = {};
   waiting_operations_ -= client->open;
+  // `executed` removes the entry of each operation that gets its receipt. If none is left, we
+  // skip the search.
   for (const auto& status : client->result.operations) {
     if (client->listed == 0) break;
     if (!status.id) continue;

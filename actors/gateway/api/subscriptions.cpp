@@ -57,6 +57,7 @@ void subscriptions::round_ended(std::uint64_t round) {
     if (each.second.round == round) woken.push_back(each.second.wake);
     return each.second.round == round;
   });
+  // The remaining reads arrived while this round was open.
   if (!reads_.empty()) start_next_round();
   for (const auto& wake : woken)
     wake(wakeup{wakeup::reason::block, height_});
@@ -71,6 +72,8 @@ void subscriptions::executed(const execution& block) {
   std::vector<waiting_subscriber> woken;
   for (auto entry = waiting_.begin(); entry != waiting_.end();) {
     auto& subscriber = entry->second;
+    // A subscriber below this block has missed blocks that were skipped for us. We cannot tell
+    // whether those concern it, so it is woken.
     if (subscriber.height == block.height && !subscriber.is_concerned(tables))
       ++subscriber.height;
     if (subscriber.height > block.height)

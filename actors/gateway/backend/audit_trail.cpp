@@ -13,7 +13,7 @@ namespace {
 
 /// A response with more rows is not summed, so that no kill loses its entry.
 constexpr std::uint64_t max_summed_rows = 100;
-/// With both, a line usually fits into the 8 KiB of a syslog message.
+/// With these two limits, a line usually fits into the 8 KiB of a syslog message.
 constexpr std::size_t max_selection_bytes = 2048, max_entry_key_bytes = 4096;
 
 /// A literal can be personal data, which must not reach the log. Our clients replace each by
@@ -44,7 +44,9 @@ std::string next_salt() {
   return to_hex(salt);
 }
 
-/// Many keys take several entries, whose numbers add up.
+/// Adds the entry with the keys of its decrypted rows. If these are too many for one line, it
+/// is split. The parts must add up to the whole: only the first counts the request, each counts
+/// the rows of its keys, and the last one counts the remaining rows.
 void add_with_keys(std::vector<api::audit_entry>& entries, api::audit_entry entry,
                    api::audit_entry::decryption decrypted) {
   constexpr std::size_t json_framing_bytes = 3; // two quotes and a comma
@@ -99,6 +101,8 @@ void audit_trail::state_purpose(std::string_view header) {
   const auto purpose = header.substr(0, header.find(' '));
   if (purpose != "sql" && purpose != "export") return;
   const std::lock_guard lock(mutex_);
+  // Only a read or an export takes the stated kind. A search or a login, for example, keeps its
+  // own.
   if (is_quiet_ || (request_.kind != "read" && request_.kind != "sql" && !is_export_)) return;
   request_.kind = purpose;
   is_export_ |= purpose == "export";
@@ -106,6 +110,7 @@ void audit_trail::state_purpose(std::string_view header) {
       text::percent_decoded(header.substr(purpose.size()), /*plus_is_space=*/false);
   if (!sql || sql->empty() || has_sql_literal(*sql)) return;
   auto& selection = request_.selection;
+  // The text begins with the space behind the purpose.
   selection = sql->substr(1, max_selection_bytes) + (selection.empty() ? "" : "; ") + selection;
 }
 
@@ -122,6 +127,7 @@ void audit_trail::name_table(const contracts::table& table) {
 void audit_trail::select(std::string_view term) {
   const std::lock_guard lock(mutex_);
   auto& selection = request_.selection;
+  // The client's SQL text can fill `max_selection_bytes`, so our own terms get room beyond it.
   if (request_.kind == "search" || selection.size() > max_selection_bytes + 1024) return;
   if (selection.empty())
     selection = term;
@@ -194,6 +200,8 @@ void audit_trail::set_result(const api::comparison_result& compared) {
 void audit_trail::fail(const error& failure) {
   const std::lock_guard lock(mutex_);
   if (is_refused_) return; // the first cause is the most exact one
+  // A client without a valid token gets the reason "forbidden". The log says "unauthenticated"
+  // instead, to tell it from an account that lacks a right.
   const bool is_stranger = failure.code == errc::unauthenticated;
   request_.outcome =
       is_stranger && failure.reason == "forbidden" ? to_string(failure.code) : failure.name();
@@ -208,6 +216,7 @@ std::vector<api::audit_entry> audit_trail::take_entries() {
   std::vector<api::audit_entry> entries;
   // Later parts of a response get an entry only if they have rows.
   const bool is_quiet = std::exchange(is_quiet_, true);
+  // A request that has named no table gets one entry without a table.
   if (!is_quiet && uses_.empty()) uses_.emplace_back();
   for (auto& use : uses_) {
     if ((is_quiet && use.rows == 0) || (!is_refused_ && is_routine_poll(use.table, use.rows)))
@@ -236,6 +245,8 @@ result<void> audit_trail::commit() {
   const std::lock_guard lock(mutex_);
   if (!decryptions_logged_) return decryptions_logged_;
   auto entries = take_entries();
+  // An entry with `differences` is the result of a comparison. Its `rows` is a number that the
+  // client has reported, and no read.
   const bool must_write = std::ranges::any_of(entries, [&](const api::audit_entry& entry) {
     return entry.decrypted || (is_export_ && entry.outcome == "ok")
            || (entry.rows > max_summed_rows && !entry.differences);
@@ -250,6 +261,8 @@ result<void> audit_trail::commit() {
       entry.outcome = written.error().name();
       entry.rows = 0;
     }
+    // Successful logins and administration are written at once if possible. They have taken
+    // effect by now, so a failure of the log must not refuse them.
     if (entry.outcome == "ok" && !entry.account.empty()
         && (entry.kind == "login" || entry.kind == "administration"))
       log_.write_or_add(std::move(entry));

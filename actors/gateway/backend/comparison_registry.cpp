@@ -13,8 +13,9 @@ static bool is_ad_hoc(const api::comparison& last) {
   return last.name.find('.') != std::string::npos;
 }
 
-/// Forgets the oldest of a full group. One that was equal goes first, so that new comparisons
-/// cannot push a difference out of sight.
+/// Forgets the oldest comparison of a full group; the list is in the order of recording. One
+/// with the result "equal" goes first, so that new comparisons cannot push a difference out of
+/// sight.
 static void make_room(std::vector<api::comparison>& all,
                       const std::function<bool(const api::comparison&)>& is_in_group,
                       std::ptrdiff_t max_size) {

@@ -31,6 +31,7 @@ cursor_key random_cursor_key() {
 
 std::string make_cursor(const cursor_key& key, bytes_view position, bytes_view binding) {
   bytes padded(position.begin(), position.end());
+  // The padding has at least one byte, so an exact multiple grows by a whole block.
   padded.resize((position.size() / pad_bytes + 1) * pad_bytes);
   sodium_pad(nullptr, padded.data(), position.size(), pad_bytes, padded.size());
   bytes out(nonce_bytes + padded.size() + tag_bytes);

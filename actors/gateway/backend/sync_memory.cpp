@@ -18,7 +18,8 @@ BOOST_DESCRIBE_STRUCT(stored_sync, (),
                       (account, name, hosted_party, state, instance, location, reported_ms,
                        refused, conflicts, rejected, unverified, applied_height))
 
-/// What must be right after a restart. The numbers can be a minute old.
+/// The parts of a report that must be right after a restart. If they change, the file is
+/// written at once. The other parts can be a minute old.
 std::string summary_of(const node::sync_state& sync) {
   return (sync.state == "stopped" ? "stopped " : "started ") + sync.instance + " "
          + sync.location;
@@ -81,6 +82,7 @@ result<void> sync_memory::save() {
   }
   const auto written = configs::replace_file(file_, api::to_json(stored));
   const std::lock_guard guard(lock_);
+  // After a failure we forget what was saved, so that the next report of any process is due.
   saved_ = written ? std::move(summaries) : decltype(saved_)();
   saved_at_ = std::chrono::steady_clock::now();
   return written;

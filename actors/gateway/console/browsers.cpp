@@ -28,7 +28,9 @@ std::string secret_in(const backend& node, const request& request) {
   return std::string(cookie_value(request.cookie, cookie_name(node, request)));
 }
 
-/// Other ports of the host get the cookie, but not this value, which the page stores.
+/// The proof of a session. A browser sends the cookie to all ports of the host, so another
+/// server there learns it. It does not learn the proof, which only our page stores, and cannot
+/// compute it without the secret `prefix`.
 std::string proof_of(const sessions& store, std::string_view secret) {
   return hash(digest_kind::request, {as_bytes(store.prefix), as_bytes(secret)}).hex();
 }
@@ -47,7 +49,8 @@ screened turned_away(unsigned status, std::string_view detail) {
   return {problem(status, "forbidden", detail), {}, {}, {}};
 }
 
-/// Probes, and systems whose token is in the body or that have a certificate.
+/// Whether programs use this route without a bearer token: probes, and systems whose token is
+/// in the body or that have a certificate.
 bool is_for_programs(const access_rule& access) {
   return access.open_to == access_rule::audience::anyone || access.takes_certificates;
 }
@@ -109,6 +112,7 @@ backend with_sessions(backend node, sessions_ptr store) {
   node.renew_token = [store, renew = std::move(node.renew_token)](const std::string& account,
                                                                   auto... more) {
     auto token = renew(account, more...);
+    // The former token may have been stolen, and the thief may have invited accounts with it.
     if (token) store->passwords.cancel_invitations_by(account);
     return token;
   };
@@ -118,6 +122,7 @@ backend with_sessions(backend node, sessions_ptr store) {
     const auto of_passwords = store->passwords.forget_moved([&](const std::string& account) {
       return principal_named(in_force->mesh(), here, qualified(account, here)).moved_height;
     });
+    // The tokens are deleted even if the passwords could not be. We return either error.
     const auto of_tokens = forget_tokens();
     return of_tokens ? of_passwords : of_tokens;
   };
@@ -135,6 +140,8 @@ std::optional<screened> screen_browser(const backend& node, sessions& store,
   const auto use_without_route = reads ? session_use::allowed : session_use::refused;
   const auto use = access ? access->sessions : use_without_route;
   const bool logs_in = use == session_use::starts;
+  // A browser never adds a bearer token by itself, and these routes ignore cookies. So such
+  // requests need no defence against other sites.
   if (!wants_file && !logs_in && (!token.empty() || (access && is_for_programs(*access))))
     return std::nullopt;
   if (head.host.empty() && !logs_in) return std::nullopt; // every browser names the host
@@ -151,12 +158,17 @@ std::optional<screened> screen_browser(const backend& node, sessions& store,
   }
   const auto secret = secret_in(node, head);
   const auto page = sender_of(head);
+  // A request that names no origin may read, as when the user types an address. To log in, or
+  // to write with a cookie, it must show that it comes from our page.
   const bool needs_origin = logs_in || (!reads && !secret.empty());
   if (page == sender::other_origin || (needs_origin && page == sender::unknown))
     return turned_away(403, "the request does not come from this node's console");
   if (logs_in && access && access->open_to == access_rule::audience::anyone) {
+    // A login by password, invitation or provider has its credentials in the body.
     if (!head.has_body) return screened{.unknown_body_bytes = sessions::max_login_bytes};
   } else if (logs_in) {
+    // The page sends the secret of a login link as a bearer token. A link works once, and
+    // stands for the token that has created it.
     const auto link = store.links.take(token);
     const auto owner = link ? node.authenticate(link->token) : std::nullopt;
     if (owner && link->basis.holds_for(*owner)) token = link->token;
@@ -181,10 +193,12 @@ result<void> check_session_operation(const operation& sent, bool has_recent_logi
       "settlement.withdraw"};
 
   if (is_linked_correction(sent)) return {};
-  // A transaction has no contract. Unknown contracts and actions were refused before.
+  // A session may call the actions that a contract declares, unless that is built in. An empty
+  // contract means a transaction. Unknown contracts and actions were refused before.
   if (!sent.contract.empty() && contracts::find_builtin(sent.contract) == nullptr
       && !is_native_action(sent.action))
     return {};
+  // With `fields`, an erasure anonymises the row instead of removing it.
   if (sent.action == "erase" && map_view(sent.arguments).has("fields"))
     return has_recent_login ? result<void>() : login_too_old();
   const auto name = sent.contract + "." + sent.action;

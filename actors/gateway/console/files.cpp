@@ -20,6 +20,8 @@ const char* media_type(std::string_view name) {
   return name.ends_with(".svg") ? "image/svg+xml" : "text/html; charset=utf-8";
 }
 
+/// The responses for all files, by path. `negotiated` compresses them as it would for a request
+/// that accepts this encoding.
 auto prepare_files(const char* encoding) {
   std::map<std::string, response, std::less<>> all;
   request probe;

@@ -77,6 +77,7 @@ public:
         std::ranges::count_if(out.nodes,
                               [](const auto& member) { return member.role == "voter"; })
         - 1;
+    // The quorum of n voters is n - f, with f = (n - 1) / 3.
     out.quorum_after_removal = remaining_voters - (remaining_voters - 1) / 3;
     out.mesh_version = status_.mesh_version;
     out.upgrade = upgrade();
@@ -133,6 +134,9 @@ private:
             .release = if_set(seen.runs.name)};
   }
 
+  /// The upgrade to the mesh version that the voters have selected, or else to the next one.
+  /// None until it has begun, that is, until it is decided or some node runs a release that has
+  /// this version.
   std::optional<api::upgrade> upgrade() const {
     const auto selected = mesh_->next_vm.value_or(mesh_->newest.vm).number();
     api::upgrade out{std::max<std::int64_t>(selected, status_.mesh_version + 1),
@@ -177,6 +181,7 @@ private:
       partner.differs_at = peer.differs_at;
       if (!is_listening()) continue;
       partner.epoch = peer.epoch;
+      // The view is still 0 if the peer has not reported its status. Then `votes` says nothing.
       partner.lacks_key =
           peer.voter && partner.epoch == status_.epoch && peer.view > 0 && !peer.votes;
       if (peer.view > 0 || peer.finalized_height > 0)
@@ -209,12 +214,16 @@ private:
       if (!each.height || !each.link.up) continue;
       each.lag = std::max<std::int64_t>(highest_ - *each.height, 0);
       if (each.lag == 0 || each.link.node == node_.name) continue;
+      // The peer does not lag if the first block that it lacks is so new that it could not have
+      // reported it yet.
       const auto next_ms =
           node_.ledger.blocks.time_of(static_cast<block_height>(*each.height) + 1);
       if (!next_ms || now_ms_ - *next_ms < recent_ms) each.lag = 0;
     }
   }
 
+  /// The input of health::diagnose, which expects a report of each node. We have only our own,
+  /// so those of the others hold just what we know from their links and from consensus.
   std::vector<health::node_facts> facts() const {
     std::vector<health::node_facts> all(partners_.size());
     auto& local = all[node_.lane];
@@ -239,9 +248,13 @@ private:
     return all;
   }
 
-  /// The most serious finding. What happens inside this node is for its administrators only.
+  /// The code of the most serious finding about a node. Every account can see it, but what
+  /// happens inside this node is only for its administrators. So most findings about this node
+  /// become "impaired".
   std::string_view state_of(const partner& seen) const {
     if (seen.differs_at) return "differs";
+    // "differs" and "waiting" are filed under the node that has noticed them, which need not be
+    // at fault.
     for (const auto& finding : without_copies_.findings) {
       if (finding.node != seen.link.node || finding.severity == health::weight::note
           || finding.code == "differs" || finding.code == "waiting")
@@ -290,6 +303,7 @@ result<void> health_reports::get(part selected_part, const call_ptr& handled,
       return {};
     }
     waiting_.emplace_back(selected_part, respond);
+    // The first request in `waiting_` has already asked the introspector.
     if (waiting_.size() > 1) return {};
   }
   auto& api = handled->api;

@@ -53,6 +53,8 @@ result<api::job_service> get_jobs(const call& handled) {
 }
 
 result<void> run_job(const call_ptr& handled, const responder& respond) {
+  // We are called for each part of the body. The first call opens the job, and leaves its
+  // ticket in `progress` for the others.
   if (const auto* ticket = std::any_cast<ticket_ptr>(handled->progress.get())) {
     write_part(handled, *ticket, respond);
     return {};

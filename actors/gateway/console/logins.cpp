@@ -32,8 +32,9 @@ result<principal> enabled_account(const call& handled, const std::string& name) 
   return *account;
 }
 
-/// A password would bypass the provider's rules and its list of staff. But the provider knows
-/// only the node's own party.
+/// A node with an OpenID provider has no passwords, which would bypass the provider's rules and
+/// its list of staff. The exception is for hosted parties, because the provider knows only the
+/// node's own party.
 result<void> require_passwords(const sessions& store, const backend& node,
                                const std::string& account) {
   if (!store.config.uses_oidc() || node.hosts(party_of(account))) return {};
@@ -74,6 +75,8 @@ result<response> start_password_session(sessions& store, const call& handled,
                                         const principal& account) {
   const auto password = store.passwords.find(account.full_name());
   if (!password || password->moved_height != account.moved_height) return login::wrong_login();
+  // The session that has invited this account may have been stolen, and the thief may have set
+  // the password. So such a password is never good enough for an administrator.
   if (password->invited_by_session && account.is_admin)
     return error{errc::forbidden,
                  "this password is from before the account became an administrator; an "
@@ -89,7 +92,8 @@ result<response> start_password_session(sessions& store, const call& handled,
   return started;
 }
 
-/// The account in the path. Limits what a stolen session can do.
+/// The account in the path, if the caller may manage its login. A session may have been stolen,
+/// so it cannot manage administrators, and needs a recent login.
 result<principal> managed_account(sessions& store, const call& handled) {
   const auto& caller = handled.caller;
   const auto account =
@@ -112,7 +116,8 @@ void end_sessions(sessions& store, const std::string& account) {
 }
 
 result<void> check_attempt(sessions& store, const call& handled) {
-  // Its tables may not say yet that an account is disabled, or a password void.
+  // While the node bootstraps, its tables may not say yet that an account is disabled, or that
+  // a password is void.
   if (handled.api.node.is_bootstrapping())
     return error{errc::unavailable, "this node is catching up; try again later", catching_up};
   const std::lock_guard lock(store.failures_mutex);
@@ -123,6 +128,7 @@ result<void> check_attempt(sessions& store, const call& handled) {
 
 void count_failure(sessions& store, const call& handled) {
   const std::lock_guard lock(store.failures_mutex);
+  // This call only counts. `check_attempt` refuses the next attempt if there were too many.
   store.failures.allow(handled.request.address, secrets::clock::now());
 }
 
@@ -196,6 +202,8 @@ result<response> check_password(sessions& store, const call& handled) {
   const auto name = qualified(attempt.account, node.name);
   TALLYMESH_CHECK(require_passwords(store, node, name));
   const auto account = local_account(node, name);
+  // An unknown account goes through `verify`, too, so that it gets the same error after the
+  // same time. Whether an account is disabled is told only to whoever passes `verify`.
   attempt.account = account ? account->full_name() : "";
   if (account) handled.caller.trail->identify(attempt.account);
   TALLYMESH_CHECK(store.passwords.verify(attempt, wall_clock_ms()));
@@ -212,6 +220,8 @@ result<api::login_link> invite(const sessions_ptr& store, const call& handled) {
        handled.caller.times_disabled, handled.token.starts_with(store->prefix),
        invitee.moved_height, handled.caller.is_hosted()},
       secret, wall_clock_ms());
+  // The sessions end even after an error, because `invite` may have removed the password by
+  // then.
   end_sessions(*store, account);
   TALLYMESH_CHECK(invited);
   return api::login_link{account, "/#/invitation/" + secret,

@@ -48,7 +48,9 @@ result<scope_readers> readers_of(const query_context& context, node::key_directo
     const auto& party = mesh.parties[number];
     const auto host = mesh.host_of(number);
     TALLYMESH_TRY(const auto* published, directory.published_by(host));
-    // Not the last change of its row, because a host can change the limits there at will.
+    // For a party, we take the height of its last move. The last change of its row would not
+    // do, because a host can change the limits there at will, and each change would cost a new
+    // key.
     state += " " + party.name + " " + std::to_string(party.moved_height);
     if (hosts.insert(host).second) {
       TALLYMESH_TRY(const auto membership,
@@ -117,6 +119,8 @@ result<std::optional<author_key>> author_keys::key_for(const query_context& cont
                                    "a value can have 1,200 readers, but the contract names "
                                        + std::to_string(readers.with_key.size()) + " for "
                                        + value.table->full_name + "." + value.type().name);
+  // A reader that has published no key cannot be given the new one, so the caller should wait
+  // for it. Once a request has waited in vain, no later one waits for that node again.
   if (skips_readers) skipped_.insert(readers.without_key.begin(), readers.without_key.end());
   if (!std::ranges::all_of(readers.without_key,
                            [&](auto each) { return skipped_.contains(each); }))
@@ -125,7 +129,9 @@ result<std::optional<author_key>> author_keys::key_for(const query_context& cont
   auto arguments = encryption::sharing(key, values, readers.with_key);
   if (!arguments) return unreadable_scope(values, readers);
   TALLYMESH_CHECK(count_new_key(context.reader.share_name()));
+  // The node sends the operation, but the quotas charge it to the account that needs the key.
   put(*arguments, "payer", context.reader.full_name());
+  // It is safe to forget keys: their scopes get new ones.
   if (std::max(by_scope_.size(), unshared_.size()) >= max_scopes) {
     by_scope_.clear();
     unshared_.clear();

@@ -10,7 +10,8 @@ namespace encryption = contracts::encryption;
 
 namespace {
 
-/// A short value grows to 112 bytes.
+/// Encryption makes even a short value 112 bytes long, far more than it takes in the request.
+/// So we also limit the number of values.
 constexpr std::size_t max_request_values = 200'000;
 /// Of the stored rows that a request reads to compare its values.
 constexpr std::size_t max_compared_bytes = std::size_t{64} << 20;
@@ -65,6 +66,9 @@ result<encryptor::refusals> encryptor::add(std::span<contracts::checked_operatio
     else
       refused.emplace(i, std::move(read).error());
   }
+  // The first pass has decrypted the stored values, and the second one compares them with those
+  // of the client. A comparison can confirm a guess, so the audit log must have the decryptions
+  // before.
   TALLYMESH_CHECK(context_.reader.trail->commit());
   for (auto& each : accepted)
     if (auto added = add_values(each); !added)
@@ -74,7 +78,8 @@ result<encryptor::refusals> encryptor::add(std::span<contracts::checked_operatio
 
 result<void> encryptor::read_stored(decoded_request& decoded, std::size_t encrypted_values) {
   decoded.targets = arguments_of(context_, *decoded.request, decoded.arguments);
-  // A value that is not found would go out clear.
+  // The values were counted when the operation was checked. If the contract has changed since,
+  // we could miss one now, and it would leave the gateway unencrypted.
   if (decoded.targets.size() != encrypted_values)
     return make_error(errc::unavailable,
                       "the contract has changed meanwhile; send the operation again");
@@ -82,6 +87,7 @@ result<void> encryptor::read_stored(decoded_request& decoded, std::size_t encryp
     return make_error(errc::too_large, "a request has at most 200,000 encrypted values; send "
                                        "the rest in another one");
   values_ += encrypted_values;
+  // The first call of `known_at` decrypts the stored value. `add_value` uses it later.
   for (const auto& each : decoded.targets)
     TALLYMESH_CHECK(known_at(each));
   return {};
@@ -98,8 +104,11 @@ result<void> encryptor::add_values(decoded_request& decoded) {
   return {};
 }
 
-/// The executor compares only bytes. So an equal value gets the same bytes again.
+/// Chooses the ciphertext for one value. The executor compares only bytes, so a value that
+/// equals a known one gets the same ciphertext again.
 result<void> encryptor::add_value(const operation& request, encryption::argument argument) {
+  // To encrypt a value, this node must see it. A guest may show it only to a node that could
+  // decrypt it anyway.
   const auto& self = context_.mesh().parties.at(context_.node.lane);
   if (!context_.reader.is_at_home()
       && !argument.column->has_reader(self.name, self.at,
@@ -139,6 +148,8 @@ result<encryptor::known_values*> encryptor::known_at(const encryption::argument&
   if (!is_new) return known;
   if (last_row_.table != argument.table || last_row_.key != argument.row_key) {
     if (compared_bytes_ > max_compared_bytes) {
+      // Without this, the next operation on this row would find the empty entry, and skip the
+      // limit and the stored value.
       known_.erase(entry);
       return make_error(errc::overloaded, "the request replaces more than 64 MiB of rows with "
                                           "encrypted fields; send this operation again");

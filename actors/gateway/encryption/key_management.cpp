@@ -77,6 +77,9 @@ result<share_page> plan_sharing(const query_context& context, const share_query&
   TALLYMESH_TRY(const auto keys, directory.read_page(position, shared_keys_per_page));
   share_page page{to.key, {}, {}, context.cursor_at(position, binding)};
   for (const auto& data_key : keys) {
+    // `is_given`: this node has wrapped the key for the reader's present public key. `is_held`:
+    // some node claims to have done so. Only the reader can check that claim, so with `repeats`
+    // we give it the key again.
     const bool is_given = std::ranges::any_of(data_key.wraps, [&](const auto& wrap) {
       return wrap.to.key == to.key && wrap.to.party == to.party && wrap.sender == node.name;
     });
@@ -88,6 +91,7 @@ result<share_page> plan_sharing(const query_context& context, const share_query&
     const auto key = own_key(node, data_key);
     auto arguments =
         key ? encryption::sharing(*key, first.scope_on(node.chain), {&to, 1}) : std::nullopt;
+    // We cannot repeat this key, and have no reason to report it as missing.
     if (!arguments && is_held) continue;
     page.keys.push_back(
         {first.table + "." + first.field,

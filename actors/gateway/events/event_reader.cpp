@@ -34,9 +34,9 @@ std::string event_place::to_text(std::span<const recovery_plan> recoveries) cons
   return std::to_string(height) + "-" + std::to_string(number) + suffix;
 }
 
-/// Moves `place` back to the start of the lowest recovery that followed `known`; of all, if
-/// `known` is the end. That need not be the first of them, because a plan can replace an
-/// earlier one, and so begin below it (S30.4).
+/// Moves `place` back to the lowest start of the recoveries that followed `known`. If `known`
+/// is the end of the list, all recoveries count. The lowest need not be the first, because a
+/// plan can replace an earlier one, and so begin below it (S30.4).
 static event_place before_plans_after(std::span<const recovery_plan>::iterator known,
                                       event_place place,
                                       std::span<const recovery_plan> recoveries) {
@@ -58,6 +58,8 @@ event_place event_place::kept_by(std::span<const recovery_plan> recoveries,
 /// later recoveries begin, so the error tells it to continue there.
 static error lost_event(std::string_view suffix, const event_place& place,
                         std::span<const recovery_plan> recoveries) {
+  // If we know of no later recovery, we cannot tell which events are still valid, and send the
+  // subscriber back to the start.
   const auto named = std::ranges::find(recoveries, suffix, id_suffix);
   const auto next = named == recoveries.end() ? recoveries.begin() : named + 1;
   const auto common =
@@ -85,6 +87,7 @@ result<event_place> event_place::from_text(std::string_view text,
   const bool is_valid_suffix =
       suffix.empty() || (suffix.size() == suffix_bytes && suffix[0] == '-');
   if (number.ec != std::errc() || !is_valid_suffix) return malformed();
+  // The event is on our chain only if we would give its position the same suffix.
   if (out.to_text(recoveries) != out.to_text({}) + std::string(suffix))
     return lost_event(suffix, out, recoveries);
   return out;
@@ -132,6 +135,7 @@ result<event_filter> make_event_filter(const query_context& context,
                                        const event_selection& selected) {
   event_filter filter{
       selected.contract.value_or(""), names_in(selected.table), {}, names_in(selected.kinds)};
+  // The first kind, "test", cannot be selected.
   for (const auto& kind : filter.kinds)
     if (std::ranges::count(std::span(event_kinds).subspan(1), kind) == 0)
       return make_error(errc::malformed,
@@ -176,9 +180,9 @@ bool event_reader::is_about(std::string_view table, const bytes& key) const {
   return filter_.wants_table(table) && (!filter_.record || key == *filter_.record);
 }
 
-/// An operation with an order can hold several transactions, and returns a bit for each of its
-/// changes that says whether one ends there (see mark_end). Empty for other operations, and if
-/// an erasure has removed the result.
+/// An operation with the argument `order` can hold several transactions. Its result has a bit
+/// for each of its changes, which says whether a transaction ends there (see mark_end). Returns
+/// these bits; none for other operations, and if an erasure has removed the result.
 static bytes_view transaction_ends(const receipt& executed) {
   const auto* returned = executed.ok() && executed.detail == ordered_detail
                              ? result_among(executed.events)
@@ -207,6 +211,7 @@ bool event_reader::read(const execution& block, event_place& at) {
     at = place_;
     return true;
   };
+  // A recovery is sent whatever the filter says, because it can void events of any kind.
   for (const auto& plan : context_.node.recoveries)
     if (plan.block->id == block.block && !advance([&] {
           add(recovery_event{plan.fingerprint(), plan.terms.is_lossless});
@@ -220,6 +225,7 @@ bool event_reader::read(const execution& block, event_place& at) {
     for (const auto& each : std::span(change, end))
       if (installs_version(each) && !advance([&] { read_contract(each); })) return false;
     const auto ends = transaction_ends(receipt);
+    // The transactions within an operation count from 1. 0 means that it names none.
     std::uint32_t transaction = ends.empty() ? 0 : 1;
     for (std::size_t index = 0; change != end; ++change, ++index) {
       if (change->table == deliveries_table && !advance([&] { read_delivery(*change); }))
@@ -232,7 +238,8 @@ bool event_reader::read(const execution& block, event_place& at) {
     if (!advance([&] { read_receipt(receipt); })) return false;
   }
   return advance([&] {
-    // A subscriber that continues within a block may have got events of it before.
+    // A subscriber of certain tables gets the end of a block only if it got events of that
+    // block. If it continues within the block, it may have got them before.
     const bool has_events = is_continued || out_.events.size() > earlier_events;
     if (filter_.wants("block") && (has_events || !filter_.selects_rows()))
       add(block_event{block.receipts.size(), block.changes.size()});
@@ -246,7 +253,8 @@ contracts::visible_rows* event_reader::visible_in(const std::string& table) {
   return &tables_.try_emplace(table, context_.rights, *declared).first->second;
 }
 
-/// A retirement is no event, because subscribers keep their copies of the row.
+/// A retirement is no event, because subscribers keep their copies of the row. An anonymising
+/// consists of two changes, of which subscribers see only the second.
 void event_reader::read_change(const change& changed, const receipt& cause,
                                std::uint32_t transaction) {
   if (changed.is_retirement() || begins_anonymising(changed)) return;

@@ -55,6 +55,8 @@ void event_source::executed(std::shared_ptr<const execution> block) {
     const std::lock_guard lock(mutex_);
     if (read_until_ < std::chrono::steady_clock::now()) return cache_.clear();
   }
+  // This block comes from the executor, so only the erasures of the block itself will be
+  // applied.
   keep(std::move(block), 0);
 }
 
@@ -82,7 +84,7 @@ result<std::shared_ptr<const execution>> event_source::block(block_height height
       if (each.block->height == height) return each.block;
   }
   TALLYMESH_TRY(auto stored, node_.ledger.blocks.execution_of(height));
-  // A large block is sent in many parts.
+  // We cache it even for a single subscriber, because a large block is sent in many parts.
   return keep(std::make_shared<const execution>(std::move(stored)), erased_through);
 }
 
@@ -92,12 +94,14 @@ result<event_place> event_source::begin(const std::string& after) const {
     return event_place{head.height + 1, 0};
   }
   TALLYMESH_TRY(const auto place, event_place::from_text(after, node_.recoveries));
+  // "0-0" means before all events, and the first block has the height 1.
   return event_place{std::max<block_height>(place.height, 1), place.number};
 }
 
 result<std::vector<chain_event>> event_source::read(const requester& subscriber,
                                                     const event_filter& filter, event_place& at,
                                                     std::size_t max_bytes) const try {
+  // A subscription lasts long, so we use the rights that its account has now.
   auto account = principal_named(node_.rules()->mesh(), node_.name, subscriber.full_name());
   if (!account.barred.empty()) return make_error(errc::forbidden, account.barred);
   TALLYMESH_TRY(const auto head, node_.ledger.head());
@@ -108,9 +112,11 @@ result<std::vector<chain_event>> event_source::read(const requester& subscriber,
   event_reader reader(context, filter, out);
   for (std::size_t blocks = 0; at.height <= head.height && blocks < max_blocks_read; ++blocks) {
     const auto next = block(at.height);
+    // If we have events, we return them first. The next call meets the error again.
     if (!next && out.events.empty()) return next.error();
     if (!next || !reader.read(**next, at)) break; // `at` is behind the events so far
     at = {(*next)->height + 1, 0};
+    // Blocks in the archive are slow to read, so there we also stop after a time.
     if (at.height <= archived && std::chrono::steady_clock::now() > deadline) break;
   }
   if (reader.failure() && out.events.empty()) return *reader.failure();

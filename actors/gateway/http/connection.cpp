@@ -56,7 +56,7 @@ std::string head_of(const response& answer, framing framing, bool close) {
   return out;
 }
 
-/// RFC 9112 section 7.1. An empty one ends the response.
+/// A chunk as in RFC 9112 section 7.1. An empty chunk ends the response.
 std::string chunk_of(std::string_view content) {
   std::array<char, 16> size;
   const auto end =
@@ -114,7 +114,7 @@ public:
     timer_.cancel();
     bytes_->socket().close(ignored);
   }
-  /// Does not wait for a worker.
+  /// Closes the connection, and no longer keeps it alive until a worker has answered.
   void abandon() {
     drop();
     while_waiting_.reset();
@@ -211,12 +211,15 @@ private:
         [parser = parser_, copy = std::string(input)] { return parser->take(copy); });
   }
   void on_parsed(result<std::size_t> used_bytes) {
+    // This error means that no worker has parsed the input. Errors in the request are in
+    // `failed()`.
     if (!used_bytes) return refuse(busy(used_bytes.error().context));
     buffer_.consume(*used_bytes);
     if (const auto& why = parser_->failed())
       return refuse(
           problem(why->status, why->status == 400 ? "malformed" : "too_large", why->detail));
     if (phase_ == phase::head && parser_->has_head()) return on_head();
+    // The account is charged for the body as it arrives, not for the length that it announces.
     const auto body_bytes = parser_->result().body.size();
     if (!parts_->buffered.take(body_share_, account_, body_bytes - body_share_.amount()))
       return refuse(busy("too much memory is used by request bodies; try again"));
@@ -244,14 +247,17 @@ private:
     head_only_ = head.method == "HEAD";
     if (!screen()) return;
     if (parser_->is_done()) return handle();
-    // The body of an unknown client must arrive within the time of the header.
+    // Without `handle_`, the client is still unknown, and has to send its body before the
+    // deadline of the header. Only an accepted request gets more time.
     if (handle_) must_end_within(parts_->settings.body_timeout);
     if (parser_->failed() || !parser_->expects_continue()) return parse();
     static constexpr std::string_view go_on = "HTTP/1.1 100 Continue\r\n\r\n";
     bytes_->write_all({net::const_buffer(go_on.data(), go_on.size()), {}},
                       then(&connection::on_continued));
   }
-  /// False if the request is refused.
+  /// Asks the dispatcher about the request, and takes a place among the requests in flight.
+  /// False if the request is refused. If the token may be in the body, the dispatcher gives us
+  /// no `handle_` yet, and `handle` calls this function again.
   bool screen() {
     auto verdict = parts_->hooks.screen(parser_->result());
     if (verdict.refused) {
@@ -263,6 +269,7 @@ private:
     if (verdict.takes_parts)
       parser_->read_in_parts();
     else
+      // `limit_body` can only lower the limit, so SIZE_MAX keeps that of the settings.
       parser_->limit_body(handle_ ? SIZE_MAX : verdict.unknown_body_bytes);
     // Requests without a token, such as /livez, are not limited.
     if (account_.empty()) return true;
@@ -271,7 +278,9 @@ private:
       return false;
     }
     parts_->open.busy(this, account_);
-    // Beyond the limit, the connection can be closed for a new one, so there is always room.
+    // Beyond the limit, the request was admitted only because each account is guaranteed a few.
+    // Many accounts could occupy all connections in this way. So this connection counts as
+    // idle, and can be closed for a new one.
     if (parts_->in_flight.is_exceeded()) parts_->open.idle(this);
     return true;
   }
@@ -307,6 +316,8 @@ private:
     handle_(std::move(part), resume_with(&connection::on_part_handled));
   }
   void on_part_handled(response response) {
+    // The handler asks for the next part with the status 100. Any other response ends the
+    // request.
     if (response.status != 100) return refuse(std::move(response));
     body_share_ = {};
     must_end_within(parts_->settings.body_timeout);
@@ -326,6 +337,7 @@ private:
     if (more_ && !become_stream())
       return write(
           busy("too many streams are open; close some, or raise gateway.max_connections"));
+    // HTTP/1.0 has no chunks, so there we can mark the end of a stream only by closing.
     const auto stream_framing =
         parser_->takes_chunks() ? framing::chunks : framing::until_closed;
     const auto framing = more_ ? stream_framing : framing::length;
@@ -346,9 +358,11 @@ private:
     if (!parts_->streams.take(stream_share_, account_, 1)) return false;
     parts_->open.busy(this, account_);
     in_flight_share_ = {};
+    // A stream reads nothing, so we free the memory of the buffer.
     if (buffer_.size() == 0) buffer_ = beast::flat_buffer();
     return true;
   }
+  /// An empty part gets no framing, because an empty chunk would end the response.
   std::string framed(const std::string& part) const {
     return part.empty() || !parser_->takes_chunks() ? part : chunk_of(part);
   }

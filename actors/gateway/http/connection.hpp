@@ -27,10 +27,14 @@ struct shared_parts {
                front_hooks server_hooks)
       : io(std::move(loop)), settings(std::move(server_settings)),
         hooks(std::move(server_hooks)), open(settings.connections),
+        // One account can fill half of this quota, and the next one half of the rest. The
+        // factor 4 leaves that second account room for a body of the largest size.
         buffered(std::max(settings.buffered_bytes, 4 * settings.request_bytes),
                  guaranteed_body_bytes),
         unread(settings.unread_bytes),
-        // Together fewer than all connections: an idle one can always be closed for a new one.
+        // Requests can use 3/8 of the connections, and streams half of them. So some
+        // connections are always idle, and can be closed for a new one. Each account is
+        // guaranteed four requests, or fewer at a server with less than 256 connections.
         in_flight(settings.max_in_flight(),
                   std::clamp<std::size_t>(settings.max_in_flight() / 24, 1, 4)),
         streams(settings.connections / 2) {}

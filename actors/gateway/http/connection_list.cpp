@@ -9,8 +9,10 @@ namespace tallymesh::gateway {
 connection_list::room connection_list::make_room() {
   if (open_.size() < limit_) return {.is_there = true, .displaced = nullptr};
   auto victim = open_.end();
-  // An account may keep as many connections as there are without an account. If it could keep
-  // more, new connections would be closed before their first request arrives.
+  // A new connection has no account until its first request has arrived. If we always closed
+  // those without an account first, an account with many idle connections would get each new
+  // one closed before that request. So the connections of an account are spared only while it
+  // has no more of them than there are places left for connections without an account.
   const auto with_account = static_cast<std::size_t>(std::count_if(
       open_.begin(), open_.end(), [](const auto& x) { return x.second.is_known; }));
   // We close the connection with the highest rank. `~` reverses the order of `idle_since`, so

@@ -45,6 +45,7 @@ private:
     std::weak_ptr<connection> peer;
     client* owner; ///< an account, or an address before the first valid token
     std::uint64_t idle_since;
+    /// `is_known`: it has sent a valid token, so `owner` is an account.
     bool is_known = false, is_busy = false;
   };
   client* enter(const std::string& name);

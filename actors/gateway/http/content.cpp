@@ -42,7 +42,8 @@ int pump(z_stream& stream, int (*step)(z_stream*, int), int flush, std::string_v
 
 void compress_body(response& response) {
   const auto& type = response.content_type;
-  // The console's files are compressed only once.
+  // Scripts and style sheets are files of the console. They are compressed only once, so they
+  // can have a slower level that compresses better.
   const int level = type.starts_with("text/javascript") || type.starts_with("text/css")
                         ? Z_DEFAULT_COMPRESSION
                         : Z_BEST_SPEED;
@@ -59,6 +60,8 @@ void compress_body(response& response) {
   response.headers.emplace_back("Content-Encoding", "gzip");
   response.body = packed(response.body, !response.more);
   if (!response.more) return;
+  // When the stream ends, gzip still has to write its trailer. So we send that as one more
+  // part, and report the end at the next call.
   response.more = [packed, more = std::move(response.more),
                    has_ended = std::make_shared<bool>()](auto take) {
     if (*has_ended) return take(std::nullopt);
@@ -69,6 +72,7 @@ void compress_body(response& response) {
   };
 }
 
+/// Adds the ETag, and turns the response into 304 if If-None-Match (`known_etags`) lists it.
 void validate(response& answer, const std::string& known_etags) {
   if (answer.etag.empty()) answer.etag = etag_of(answer.body);
   answer.headers.emplace_back("ETag", answer.etag);
@@ -89,6 +93,7 @@ bool accepts(std::string_view header, std::string_view name) {
     header.remove_prefix(std::min(end + 1, header.size()));
     if (item.substr(0, item.find(';')) != name) continue;
     const auto weight = item.find(";q=");
+    // A weight that has only zeros, such as q=0.0, means "not acceptable".
     return weight == item.npos || item.find_first_not_of("0.", weight + 3) != item.npos;
   }
   return false;
@@ -121,6 +126,7 @@ bool gunzip::add(std::string_view piece, std::string& out) {
     if (is_complete_) inflateReset(stream_.get()); // files can be concatenated
     const auto status = pump(*stream_, inflate, Z_NO_FLUSH, piece, out);
     is_complete_ = status == Z_STREAM_END;
+    // Z_BUF_ERROR only says that zlib needs more input.
     if (!is_complete_) return status == Z_OK || status == Z_BUF_ERROR;
     piece.remove_prefix(piece.size() - stream_->avail_in);
   }

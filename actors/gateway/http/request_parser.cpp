@@ -9,9 +9,11 @@ namespace beast_http = boost::beast::http;
 
 request_parser::request_parser(limits max_sizes)
     : limits_(max_sizes), line_bytes_(max_sizes.head_bytes), body_bytes_(max_sizes.body_bytes) {
-  // Checked in `take`, because Beast's check depends on how the bytes are split.
+  // We switch off Beast's own limits. `take` checks the size of the head, because Beast's check
+  // depends on how the bytes are split. The limit of the body depends on the path, so it is
+  // known only after the head.
   header_limit(UINT32_MAX);
-  body_limit(UINT64_MAX); // depends on the path
+  body_limit(UINT64_MAX);
 }
 
 void request_parser::limit_body(std::size_t body_bytes) {
@@ -24,9 +26,10 @@ void request_parser::refuse_size() {
                        + " bytes; split it into several requests"};
 }
 
-/// Besides parsing, this limits the bytes that are no body: the head, chunk lines and trailers.
-/// Of each step of Beast, these are the bytes that did not reach on_body_impl. An unfinished
-/// line counts, too, or a client could fill the memory with a line that never ends.
+/// Besides parsing, this limits the framing: the head, the lines that begin chunks, and the
+/// trailers. Beast does not report their size, so we count what it has consumed without passing
+/// it to on_body_impl. An unfinished line counts, too, or a client could fill the memory with a
+/// line that never ends.
 std::size_t request_parser::take(std::string_view input) {
   constexpr std::size_t shortest_last_chunk = 5; // Beast asserts that there are as many bytes
   constexpr std::size_t plain_chunk_line = 20;   // not counted, so a body may have many chunks
@@ -68,7 +71,9 @@ void request_parser::on_request_impl(beast_http::verb, text method, text target,
 
 void request_parser::on_field_impl(field which, text name, text value, error_code& why) {
   if (has_head()) return; // trailers are ignored
-  // Beast joins folded lines. In other lines, the value directly follows the colon.
+  // We refuse a header that is folded over several lines. Beast does not report folding, but
+  // joins the lines in a buffer of its own. So the header was folded if its value does not lie
+  // directly behind the colon and the spaces.
   const auto* after_colon = name.data() + name.size() + 1;
   if (value.data() != after_colon + std::strspn(after_colon, " \t"))
     why = beast_http::error::bad_obs_fold;
@@ -84,20 +89,24 @@ void request_parser::on_field_impl(field which, text name, text value, error_cod
   if (boost::beast::iequals(name, "Tallymesh-Proof")) request_.proof = value;
   if (boost::beast::iequals(name, "Tallymesh-Purpose")) request_.purpose = value;
   if (boost::beast::iequals(name, "Tallymesh-Reveal")) request_.reveals = value == "true";
-  // Proxies append, so the first value is the client's.
+  // Each proxy appends the protocol by which it was reached, so the first value is the one that
+  // the client has used.
   if (boost::beast::iequals(name, "X-Forwarded-Proto") && !is_forwarded_secure_)
     is_forwarded_secure_ =
         boost::beast::iequals(value.substr(0, value.find_first_of(", \t")), "https");
-  // The proxy appends its entry; the client can have sent those before it.
+  // We take the last address, which our proxy has appended. The client could have forged those
+  // before it. If there is no separator, npos + 1 is 0.
   if (boost::beast::iequals(name, "X-Forwarded-For"))
     forwarded_for_ = std::string_view(value.substr(value.find_last_of(", \t") + 1));
-  // Other values are ignored, because old clients name their character set here.
+  // We ignore a Content-Encoding other than gzip, because old clients name their character set
+  // in this header.
   if (which == field::content_encoding && !unzip_ && boost::beast::iequals(value, "gzip"))
     unzip_.emplace();
   if (which == field::host) request_.host = value;
   if (which == field::expect)
     expects_continue_ = is_http_1_1_ && boost::beast::iequals(value, "100-continue");
-  // Beast also accepts a list of lengths, and ignores encodings other than chunked.
+  // Beast would accept a list of lengths, and ignore transfer encodings other than chunked. A
+  // proxy could then see the end of the body elsewhere than we do, so we refuse both.
   if (which == field::content_length && value.find_first_not_of("0123456789") != text::npos)
     why = beast_http::error::bad_content_length;
   if (which == field::transfer_encoding
@@ -119,7 +128,9 @@ void request_parser::on_header_impl(error_code& why) {
 }
 
 std::size_t request_parser::on_body_impl(text part, error_code& why) {
-  if (unzip_) part = part.substr(0, 256); // it can grow a thousandfold
+  // Gzip can grow a thousandfold, and we check the size only afterwards. So we take little at a
+  // time; `take` passes the rest again.
+  if (unzip_) part = part.substr(0, 256);
   received_bytes_ += part.size();
   if (!unzip_)
     request_.body.append(part.data(), part.size());

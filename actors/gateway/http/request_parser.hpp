@@ -47,6 +47,7 @@ public:
   /// Complete but for the body once `has_head()`, and with it once `is_done()`.
   request& result() { return request_; }
   bool expects_continue() const { return expects_continue_; }
+  /// Whether the client understands a chunked response.
   bool takes_chunks() const { return is_http_1_1_; }
   /// True if the header X-Forwarded-Proto says https; none without this header.
   std::optional<bool> is_forwarded_secure() const { return is_forwarded_secure_; }

@@ -100,6 +100,7 @@ void job_runner::handle(const job_request& request) {
   const auto answer = [&](const result<void>& outcome) {
     outcome ? request.done(std::nullopt) : request.done(outcome.error());
   };
+  // The ticket is null if the client has gone.
   const auto ticket = request.job.lock();
   if (ticket && request.next == job_request::step::open) return answer(open(ticket));
   const auto found =
@@ -114,6 +115,7 @@ void job_runner::handle(const job_request& request) {
     if (!written) fail(*found, written.error());
     return answer(written);
   }
+  // The step is `read`, and the first one ends the upload.
   if (found->is_uploading()) {
     found->input.close();
     found->at = phase::waiting;
@@ -205,7 +207,9 @@ result<void> job_runner::check_limits(const job& checked) const {
   if (is_late)
     return error{errc::expired, "the job has reached its time limit", "job_too_slow"};
   if (checked.at != phase::running) return {};
-  // A job that was taken over could evade the limits that the kernel has for these.
+  // A job that was taken over could evade the kernel's limits on threads, memory and files, so
+  // we measure these here, too. The kernel shows no resident size once the first thread has
+  // ended. A job must not hide its memory in this way, so it may then have no other thread.
   const auto used = checked.process->usage();
   if (used.threads > (used.resident_bytes ? max_threads : 1)
       || used.resident_bytes > max_resident_bytes)
@@ -256,6 +260,8 @@ result<void> job_runner::start(job& next) {
   next.at = phase::running;
   next.deadline = clock::now() + ticket->time_limit;
   const auto directory = next.directory.string();
+  // The time limit of the process is only a fallback. `check_limits` ends the job a minute
+  // earlier, with an error that names the cause.
   next.process.emplace(
       std::vector<std::string>{settings_.program.string(), "job",
                                std::string(ticket->kind.name), directory, "--url", url},
@@ -287,12 +293,14 @@ void job_runner::pass_output(job& source) {
   if (source.process) collect_output(source);
   const auto now = clock::now();
   if (source.output.empty() && source.at != phase::ended) {
+    // A heartbeat within a line would break its JSON.
     if (source.is_in_line || now < source.next_heartbeat) return;
     source.output = "\n";
   }
   source.next_heartbeat = now + heartbeat;
   const auto reader = *std::exchange(source.reader, std::nullopt);
   auto output = std::exchange(source.output, {});
+  // By now the output is empty only if the job has ended and the client has got everything.
   reader(output.empty() ? std::nullopt : std::optional(std::move(output)));
 }
 

@@ -54,6 +54,7 @@ bytes bytes_in_key(const boost::json::value& jwk, std::string_view name) {
 std::string rsa_pem(const boost::json::value& jwk) {
   auto modulus = bytes_in_key(jwk, "n"), exponent = bytes_in_key(jwk, "e");
   if (text::text_at(jwk, "kty") != "RSA" || modulus.empty() || exponent.empty()) return {};
+  // A JWK has its numbers in big-endian order, but OSSL_PARAM wants that of this machine.
   if constexpr (std::endian::native == std::endian::little) {
     std::ranges::reverse(modulus);
     std::ranges::reverse(exponent);
@@ -106,7 +107,8 @@ result<void> check_signature(const std::string& token, const boost::json::value&
                       "is not signed by one of its published keys; RSA keys need 2048 bits");
 }
 
-/// With several audiences, the token must name the one that has asked for it.
+/// The claim `aud` is one text or a list. With several audiences, the claim `azp` must name the
+/// client that has asked for the token. With one, `azp` may be missing.
 bool is_for_audience(const boost::json::value& claims, const std::string& audience) {
   const auto& listed = text::list_at(claims, "aud");
   const bool is_named = text::text_at(claims, "aud") == audience
@@ -175,10 +177,13 @@ result<boost::json::value> verify_id_token(const std::string& token,
   const auto first_dot = token.find('.'), last_dot = token.rfind('.');
   const auto header = json_in_part(token.substr(0, first_dot));
   auto claims = json_in_part(token.substr(first_dot + 1, last_dot - first_dot - 1));
+  // `crit` lists extensions that we would have to understand (RFC 7515), and we know none.
   if (!header.is_object() || !claims.is_object() || text::member(header, "crit")
       || !from_base64url(token.substr(last_dot + 1)))
     return malformed;
   const auto verified = check_signature(token, header, key_set);
+  // Each key that does not fit can leave errors in OpenSSL's queue for this thread, which would
+  // confuse its next TLS call.
   ERR_clear_error();
   TALLYMESH_CHECK(verified);
   TALLYMESH_CHECK(check_claims(claims, expected));
@@ -191,6 +196,8 @@ result<mapped_account> map_claims(const configs::oidc_config& config,
   for (const auto& rule : config.rules) {
     if (auto name = account_by(config, rule, claims))
       return mapped_account{std::move(*name), rule.is_pattern()};
+    // If the rule would have matched but for the verification of the address, the error says
+    // so.
     if (rule.claim != "email" || !rule.account_for(text::text_at(claims, "email"))) continue;
     hint = text::member(claims, "email_verified")
                ? "; the provider has not verified the address (email_verified)"

@@ -55,6 +55,8 @@ result<void> password_store::load() {
     return make_error(errc::bad_config,
                       settings_.file.string() + ": " + entries.error().context
                           + "; restore it, or remove it and invite everybody again");
+  // We are called again when the actor `gateway` restarts. The entries in memory stay, with
+  // their failures and locks.
   for (const auto& stored : *entries)
     passwords_.try_emplace(stored.account, password{stored});
   return {};
@@ -84,6 +86,8 @@ result<void> password_store::erase(const std::string& account) {
                 [&](const auto& entry) { return entry.second.account == account; });
   const auto found = passwords_.find(account);
   if (found == passwords_.end()) return {};
+  // We record the password as void first. It is then refused even if the file cannot be saved,
+  // or is restored from a backup.
   TALLYMESH_CHECK(settings_.make_void(account, fingerprint_of(found->second)));
   passwords_.erase(found);
   return save();
@@ -192,12 +196,14 @@ result<void> password_store::verify(const api::password_login& attempt, std::int
 
   const std::lock_guard lock(mutex_);
   const auto found = passwords_.find(attempt.account);
+  // The password may have been removed or replaced while we computed the hash.
   if (found == passwords_.end() || found->second.hash != stored->hash) return wrong_login();
   auto& entry = found->second;
   // A locked account is refused even with the right password and code. Otherwise an attacker
   // could go on guessing.
   if (now_ms < entry.locked_until_ms) return wrong_login();
-  // False for a wrong code, which has no step, and for one that was used.
+  // This is false for a code that was used before. It is also false for a wrong code, because
+  // an empty optional is less than any number.
   const bool has_new_code = step > entry.last_step;
   if (!knows_password || !has_new_code) {
     // A stranger has neither factor, and so cannot lock the account.

@@ -41,6 +41,8 @@ std::string form_with(const api::named<std::string>& fields) {
   return form;
 }
 
+/// An endpoint needs TLS. The exception is one on this machine, if the configured issuer has no
+/// TLS either.
 result<webhook_target> endpoint_at(const std::string& url, const std::string& issuer) {
   const auto target = webhook_target::from_url(url);
   if (target && (target->tls || (target->address.is_loopback() && issuer.starts_with("http:"))))
@@ -92,6 +94,8 @@ result<boost::json::value> oidc_provider::fetch(const std::string& url,
   if (!reply) return provider_failed(url + ": " + reply.error().context);
   auto body = text::parse_json(reply->body);
   if (body && body->is_object() && reply->status == 200) return body;
+  // Only the token endpoint gets a form. Its errors are refusals of this login, while those of
+  // the other endpoints mean that the provider does not work.
   if (body && text::member(*body, "error") && !form.empty())
     return provider_refused(text::text_at(*body, "error"));
   return provider_failed(url + ": unexpected response with status "
@@ -156,6 +160,7 @@ result<std::string> oidc_provider::client_authorization() const {
 result<void> oidc_provider::add_user_info(boost::json::value& claims, const std::string& url,
                                           const std::string& access_token) const {
   if (url.empty() || !config_.asks_user_info || !lacks_claims(config_, claims)) return {};
+  // The token goes into a header, where a line break would let it add further headers.
   if (std::ranges::any_of(access_token, [](char letter) { return letter <= ' '; }))
     return provider_failed("the access token is malformed");
   auto fetched = fetch(url, "Bearer " + access_token);
@@ -172,6 +177,7 @@ result<void> oidc_provider::add_user_info(boost::json::value& claims, const std:
   if (text::member(user_info, "email") || text::member(user_info, "email_verified"))
     for (const auto* name : {"email", "email_verified"})
       merged.erase(name);
+  // `emplace` replaces nothing, so the claims of the signed ID token take precedence.
   for (const auto& claim : user_info.get_object())
     merged.emplace(claim.key(), claim.value());
   return {};
@@ -181,6 +187,8 @@ result<boost::json::value> oidc_provider::finish(const api::oidc_return& returne
                                                  const std::string& redirect_uri,
                                                  std::int64_t now_ms) {
   const auto& ticket = returned.ticket;
+  // The ticket is encrypted like a cursor. It begins with the time of `begin`, and `stoll`
+  // stops at the space behind that.
   const auto content = read_cursor(ticket_key_, ticket, as_bytes(redirect_uri));
   if (!content || returned.state != derive("state", ticket)
       || now_ms - std::stoll(std::string(as_text(*content))) > ticket_lifetime_ms)
@@ -198,6 +206,8 @@ result<boost::json::value> oidc_provider::finish(const api::oidc_return& returne
   TALLYMESH_TRY(const auto tokens, fetch(urls.token, authorization, form_with(grant)));
   // Not cached, so new and withdrawn keys count at once. Only a valid code gets this far.
   TALLYMESH_TRY(const auto key_set, fetch(urls.keys));
+  // The login can have begun a whole ticket lifetime ago, and the provider could then accept a
+  // session of its own that was up to `max_age_` old. Both are subtracted for min_auth_time_s.
   const expected_claims expected{config_.issuer,
                                  config_.client_id,
                                  derive("nonce", ticket),

@@ -4,7 +4,9 @@ namespace tallymesh::gateway {
 
 namespace {
 
-/// Only names that the route declares, because a client can put a value anywhere else.
+/// Describes for the audit log how the request selects rows, such as "key = ?; at = ?". Values
+/// can be personal data and must stay out of the log. So we also list only query keys that the
+/// route declares: a client could put a value into the name of any other key.
 std::string selection_of(const route& found, const url_parameters& parameters) {
   constexpr std::string_view selecting[] = {"account", "at",     "author",   "dry_run", "field",
                                             "q",       "record", "since_ms", "key"};
@@ -15,6 +17,8 @@ std::string selection_of(const route& found, const url_parameters& parameters) {
   return selection;
 }
 
+/// Commits the trail before each part of a stream leaves. If that fails, the status has long
+/// been sent. So the error takes the place of the part, and the stream ends at the next call.
 next_part audited_parts(audit_trail_ptr trail, next_part more, bool has_events) {
   return [trail = std::move(trail), more = std::move(more), has_events,
           has_failed = std::make_shared<bool>()](auto take) {

@@ -43,6 +43,7 @@ result<freshness> url_parameters::freshness() const {
   else if (level && level != "bounded")
     return make_error(errc::malformed, "consistency must be local, bounded or latest");
   TALLYMESH_TRY(const auto min_height, number("min_height", 0, 0, INT64_MAX));
+  // A read at a height needs that block, so it waits for it as for `min_height`.
   TALLYMESH_TRY(const auto at, number("at", 0, 0, INT64_MAX));
   required.min_height = std::max(min_height, at);
   TALLYMESH_TRY(const auto timeout_ms,
@@ -73,6 +74,8 @@ void continue_on(workload kind, const call_ptr& handled, const responder& respon
   const auto account = handled->caller.share_name();
   auto slot = handled->api.reserve(kind, account);
   if (!slot) return respond(slot.error());
+  // Both lambdas hold the slot, because `read` may repeat the inner one on an archive worker
+  // after the outer one has ended.
   handled->api.run(kind, account, respond,
                    [&api = handled->api, account, respond, step = std::move(step),
                     slot_in_use = std::move(*slot)] {

@@ -30,6 +30,8 @@ bool matches(std::string_view pattern, const std::vector<std::string_view>& path
     if (expected == "{key}") continue; // can be an empty text
     if (expected.starts_with('{') ? segment.empty() : expected != segment) return false;
   }
+  // The loop does not notice if one of the two ends early, so we compare the numbers of
+  // segments.
   return std::cmp_equal(std::ranges::count(whole, '/') + 1, path.size());
 }
 
@@ -74,7 +76,7 @@ result<url_parameters> read_parameters(const route& found,
                     decoded(part, /*plus_is_space=*/false));
     }
   }
-  // The paths of the configuration have no OpenAPI description, and ignore their query.
+  // Only the routes of [[xml]] in node.toml have no operation_id. They ignore their query.
   if (query.empty() || found.operation_id.empty()) return parameters;
   for (const auto pair : split(query, '&')) {
     if (parameters.query.size() >= max_query_keys)

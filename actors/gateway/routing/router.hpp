@@ -6,7 +6,8 @@
 namespace tallymesh::gateway {
 
 struct route_match {
-  const route* found = nullptr; ///< null if no route has this path and method
+  /// Null exactly if `parameters` is an error, so also if only the query is wrong.
+  const route* found = nullptr;
   result<url_parameters> parameters;
   std::string allowed_methods{}; ///< if only the method is wrong
 };

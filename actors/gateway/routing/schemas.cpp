@@ -16,8 +16,11 @@ static void add_comment(schema& target, std::string_view type, std::string_view 
       target["description"] = comment.text;
 }
 
-/// One object, because generated clients expect one type for all successful responses.
+/// An operation_status is one of three structs, but generated clients expect one type for all
+/// successful responses. So we describe it as a receipt with the few members that the other two
+/// add, and require only those of an operation_state.
 schema schema_set::of_operation_status() {
+  // We need only the side effect of this call, which adds the three structs to `components`.
   of<std::variant<api::receipt, api::operation_state, api::prepared_line>>();
   auto merged = components.at("receipt");
   merged.at("description") =
@@ -60,6 +63,7 @@ void schema_set::add_property(schema& object, std::string_view owner, std::strin
 schema schema_set::finish_struct(schema object, std::string_view type) {
   add_comment(object, type, "");
   const auto name = without_namespace(type);
+  // A struct that is nested in another, or has no members, is described in place.
   if (name.find(':') != name.npos || !object.contains("properties")) return object;
   components[name] = std::move(object);
   return with({}, "$ref", boost::json::string("#/components/schemas/" + std::string(name)));

@@ -52,6 +52,8 @@ public:
       const std::lock_guard lock(mutex_);
       const auto found = used_by_account_.find(account);
       const auto used_by_this = found == used_by_account_.end() ? 0 : found->second;
+      // We subtract at most `limit_`, because the guaranteed amounts can raise `used_` above
+      // it.
       if (used_by_this + amount > std::max(guaranteed_, limit_ - std::min(used_, limit_)))
         return false;
       used_by_account_[account] += amount;
@@ -62,6 +64,7 @@ public:
     into.amount_ += amount;
     return true;
   }
+  /// True if the guaranteed amounts have raised the total above the limit.
   bool is_exceeded() const {
     const std::lock_guard lock(mutex_);
     return used_ > limit_;

@@ -57,6 +57,8 @@ bool work_queue::run_next(unsigned worker) {
   --not_running_;
   wake_if_needed(lock); // for the next task, since this one may take long
   try {
+    // This also destroys the task, before we lock again. Its destructor can release a callback,
+    // whose receiver may add a task to this queue.
     std::exchange(task, nullptr)();
   } catch (...) {
     report_exception();
@@ -75,7 +77,9 @@ void work_queue::remove_worker(unsigned worker) {
 }
 
 void work_queue::close() {
-  std::vector<std::deque<std::function<void()>>> dropped; // destroyed without the lock
+  // `dropped` is declared before the lock, so it is destroyed after the unlock. A dropped task
+  // reports an error to its callback, whose receiver may call this queue.
+  std::vector<std::deque<std::function<void()>>> dropped;
   const std::lock_guard lock(mutex_);
   is_closed_ = true;
   waiting_ = 0;

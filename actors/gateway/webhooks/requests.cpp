@@ -17,6 +17,8 @@ static webhook_status status_of_webhook(const webhook& hook, const std::string& 
 }
 
 void webhooks::handle(const webhook_request& request) {
+  // Rights are otherwise checked only when a webhook advances. We check them now, so that the
+  // administrator sees the present state.
   drop_moved();
   for (const auto& each : all_)
     disable_if_revoked(*each);
@@ -119,6 +121,7 @@ result<webhook_status> webhooks::perform(const replay_webhook& request) {
                           + "; only this account can continue the webhook. Remove it, and add "
                             "your own after event "
                           + changed.at.to_text(node_.recoveries));
+  // Heights and events count from 1, so "0-0" replays everything.
   if (const auto& first = request.first) // `at` is the position before it
     changed.at = {std::max<block_height>(first->height, 1), std::max(first->number, 1u) - 1};
   changed.retries = {};

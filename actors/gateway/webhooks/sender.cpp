@@ -58,7 +58,8 @@ struct webhook_sender::state : std::enable_shared_from_this<state> {
   bool is_reused = false;
 };
 
-/// The target may have closed an idle connection; then `fail` makes a new one.
+/// Reuses the connection if it was used recently. If the target has closed it meanwhile, `fail`
+/// makes a new one.
 void webhook_sender::state::begin() {
   is_reused =
       stream && stream->is_open() && std::chrono::steady_clock::now() - last_used < max_idle;
@@ -141,6 +142,8 @@ void webhook_sender::state::answered(const error_code& failure) {
 
 void webhook_sender::state::fail(const error_code& failure) {
   const bool was_reused = std::exchange(is_reused, false);
+  // The target may have closed the idle connection, so we try once more with a new one. A
+  // timeout has used up the time of this attempt, and counts as a failure.
   if (was_reused && failure != net::error::timed_out) return look_up();
   finish({0, stream->describe(failure)});
 }

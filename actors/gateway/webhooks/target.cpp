@@ -27,6 +27,7 @@ constexpr std::string_view special[] = {
 bool is_public(const ip_address& address) {
   static const auto ipv4 = *network::from_text("0.0.0.0/0"),
                     ipv6 = *network::from_text("2000::/3");
+  // Public IPv6 addresses are all in 2000::/3.
   if (!ipv4.contains(address) && !ipv6.contains(address)) return false;
   return std::ranges::none_of(
       special, [&](auto each) { return network::from_text(each)->contains(address); });
@@ -49,6 +50,7 @@ std::optional<ip_address> address_in(const sockaddr* address) {
   return out;
 }
 
+/// If the interfaces cannot be listed, this returns true, so that the address is refused.
 bool is_of_this_machine(const ip_address& address) {
   ifaddrs* found = nullptr;
   if (::getifaddrs(&found) != 0) return true;

@@ -15,7 +15,8 @@ namespace net = boost::asio;
 namespace {
 
 constexpr std::size_t max_ready_bytes = 64 * 1024;
-/// After a crash, what was delivered since then comes again.
+/// How long a change waits to be saved. After a crash, the events that were delivered in this
+/// time are sent again.
 constexpr std::chrono::seconds save_interval{1};
 constexpr std::int64_t report_after_ms = 10 * 60 * 1000;
 
@@ -35,7 +36,9 @@ webhooks::webhooks(node_api& api, webhook_settings settings,
       tools_(sender_tools::make(api, std::move(io), settings_.allowed)) {}
 
 webhooks::~webhooks() {
-  if (all_.empty()) return; // also if the file could not be read
+  // If the file could not be read, `all_` is empty, and saving would overwrite the webhooks in
+  // it.
+  if (all_.empty()) return;
   if (const auto saved = save(); !saved) spdlog::error("webhooks: {}", saved.error().context);
 }
 
@@ -131,6 +134,8 @@ void webhooks::read(const entry_ptr& hook) {
            [&api = api_, stored = hook->stored, done] { done(read_events(api, stored)); });
 }
 
+/// Continues with the result of a read. If the archive has failed, that is no fault of the
+/// target, and must not count towards disabling the webhook.
 void webhooks::take(const entry_ptr& hook, reading outcome) {
   auto& [at, rules, erased_through, found] = outcome;
   if (!found && storage::is_archived(found.error())) { // no failure of the target
@@ -148,11 +153,13 @@ void webhooks::take(const entry_ptr& hook, reading outcome) {
     return advance_soon(hook);
   }
   hook->stored.oldest_ms = 0;
-  // Not saved now: after a crash, blocks without wanted events are only read again.
+  // A read covers a limited number of blocks, so we read on as long as the position moves. We
+  // do not save it now: after a crash, blocks without wanted events are only read again.
   const auto former = std::exchange(hook->stored.at, at);
   if (former != at) advance_soon(hook);
 }
 
+/// If the ledger cannot be read, we assume that rows were erased.
 bool webhooks::has_erased_since(block_height erased_through) const {
   const auto now = node_.ledger.erasures.unreadable_through();
   return !now || *now != erased_through;
@@ -192,6 +199,7 @@ void webhooks::delivered(entry& hook) {
   hook.stored.at = hook.ready[hook.next].at;
   ++hook.next;
   const bool is_last = hook.next == hook.ready.size();
+  // The read has found nothing wanted between its last event and `read_to`, so we skip that.
   if (is_last) hook.stored.at = hook.read_to;
   hook.stored.oldest_ms = is_last ? 0 : hook.ready[hook.next].time_ms;
   if (hook.is_reported) spdlog::info("webhooks: {} accepts events again", hook.stored.id);
@@ -237,7 +245,8 @@ void webhooks::disable(entry& hook, const std::string& reason) {
       hook.stored.id, reason, hook.stored.id);
 }
 
-/// Empty while the account could add the webhook again, with the same token.
+/// Why the webhook has lost its right to events. Empty as long as its account could add it
+/// again with the same token.
 std::string webhooks::why_revoked(const webhook& hook) const {
   const auto owner = principal_named(node_.rules()->mesh(), node_.name, hook.account);
   if (!owner.barred.empty()) return owner.barred;
@@ -268,6 +277,7 @@ void webhooks::drop_moved() {
   const auto in_force = node_.rules();
   if (in_force == checked_rules_) return;
   checked_rules_ = in_force;
+  // We iterate over a copy, because the loop removes from `all_`.
   for (const auto& hook : std::vector(all_)) {
     if (node_.moved_height_of(hook->stored.account) <= hook->stored.moved_height) continue;
     spdlog::info("webhooks: removed {}, because the party of {} has moved or left",
