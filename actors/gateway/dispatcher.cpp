@@ -244,9 +244,10 @@ result<void> dispatcher::check_sender(const principal& sender, const route* foun
   // A new node is not among the parties until it has caught up. A node that bootstraps serves
   // only diagnostic routes, and does not report that an account is barred: its tables may be
   // outdated, and `tally sync` would empty its mirrors for nothing.
-  if (node.lane >= mesh.parties.size()
-      || (is_bootstrapping
-          && (!found || !found->access.is_diagnostic || !sender.barred.empty())))
+  const bool is_new_node = node.lane >= mesh.parties.size();
+  const bool works_while_bootstrapping =
+      found && found->access.is_diagnostic && sender.barred.empty();
+  if (is_new_node || (is_bootstrapping && !works_while_bootstrapping))
     return error{errc::unavailable,
                  "this node is new or has lost data, and is catching up (at height "
                      + std::to_string(node.status().height)

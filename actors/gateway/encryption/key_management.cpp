@@ -84,9 +84,8 @@ result<share_page> plan_sharing(const query_context& context, const share_query&
       return wrap.to.key == to.key && wrap.to.party == to.party && wrap.sender == node.name;
     });
     const bool is_held = std::ranges::count(data_key.holders, *reader) > 0;
-    if (std::ranges::count(data_key.readers, *reader) == 0 || is_given
-        || (is_held && !query.repeats))
-      continue;
+    const bool is_entitled = std::ranges::count(data_key.readers, *reader) > 0;
+    if (!is_entitled || is_given || (is_held && !query.repeats)) continue;
     const auto& first = data_key.wraps.front();
     const auto key = own_key(node, data_key);
     auto arguments =

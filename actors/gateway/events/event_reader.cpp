@@ -88,8 +88,8 @@ result<event_place> event_place::from_text(std::string_view text,
       suffix.empty() || (suffix.size() == suffix_bytes && suffix[0] == '-');
   if (number.ec != std::errc() || !is_valid_suffix) return malformed();
   // The event is on our chain only if we would give its position the same suffix.
-  if (out.to_text(recoveries) != out.to_text({}) + std::string(suffix))
-    return lost_event(suffix, out, recoveries);
+  const auto named_id = out.to_text({}) + std::string(suffix);
+  if (out.to_text(recoveries) != named_id) return lost_event(suffix, out, recoveries);
   return out;
 }
 

@@ -211,8 +211,8 @@ result<void> job_runner::check_limits(const job& checked) const {
   // we measure these here, too. The kernel shows no resident size once the first thread has
   // ended. A job must not hide its memory in this way, so it may then have no other thread.
   const auto used = checked.process->usage();
-  if (used.threads > (used.resident_bytes ? max_threads : 1)
-      || used.resident_bytes > max_resident_bytes)
+  const std::size_t allowed_threads = used.resident_bytes ? max_threads : 1;
+  if (used.threads > allowed_threads || used.resident_bytes > max_resident_bytes)
     return error{errc::too_large, "the job needs too much memory", "job_out_of_memory"};
   if (checked.output_bytes > settings_.max_output_bytes
       || used.written_bytes > max_written_bytes || has_too_many_files(checked.directory))
