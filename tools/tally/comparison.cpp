@@ -69,6 +69,8 @@ node_comparison compare(std::vector<node_digest> nodes) {
       out.differences.push_back(each.node + " is at height " + std::to_string(each.height)
                                 + ", others at " + std::to_string(height));
   std::erase_if(nodes, [&](const auto& x) { return x.height != height; });
+  // The lines so far name nodes that could not be compared. Only the lines from here to the
+  // result are real differences.
   const auto not_compared = out.differences.size();
   // The digests of tables are salted with a signature of the last block, and a faulty leader
   // can sign that block twice. An honest node with the other signature has other digests for
@@ -89,6 +91,9 @@ node_comparison compare(std::vector<node_digest> nodes) {
     for (const auto& each : nodes) {
       auto actual = state_of(each, table), expected = usual;
       const bool is_damaged = actual && actual->digest == damaged;
+      // For a node with another salt, we clear both digests, so that only the numbers of
+      // records are compared. A damaged table counts as a difference even if most nodes have
+      // the same damage.
       if (each.salt_digest != salt && actual && expected && !is_damaged)
         actual->digest = expected->digest = "";
       if (actual != expected || is_damaged)

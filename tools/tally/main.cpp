@@ -22,13 +22,15 @@ static void add_version(command& program) {
   });
 }
 
-/// In the order of the help. Some add to a group that an earlier one has made.
+/// The order of the calls is that of the help. It also matters because some functions add
+/// commands to a group that an earlier one has made, as `add_take` does to "delivery".
 static void add_commands(command& program, char** argv) {
   const auto add = [&](std::initializer_list<void (*)(command&)> groups) {
     for (const auto add_group : groups)
       add_group(program);
   };
-  // `subcommands`: suggested to those who type one without its group.
+  // Declares a command that the program `to` runs, with the same arguments. `subcommands` are
+  // listed only so that they can be suggested to a user who types one without its group.
   const auto delegate = [&](const char* to, const char* name, const char* summary,
                             std::initializer_list<const char*> subcommands = {}) {
     const auto start = [=](const invocation&) { return report(hand_over(to, argv)); };

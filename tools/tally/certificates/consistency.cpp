@@ -11,8 +11,9 @@ struct statement {
   signer_list::signer signed_by;
 };
 
-/// The only text of a certificate with this content. The verifier writes it again and compares,
-/// so that nobody can add or change what the signatures do not cover.
+/// Returns the only valid text of a certificate with this content. The verifier writes this
+/// text again and compares it with the file, so that nobody can add or change what the
+/// signatures do not cover. `all` must be in the order of `asked.nodes`.
 std::string canonical_text_of(const certified_table& certified,
                               const std::vector<statement>& all, const json::value& members,
                               const signer_list& asked, const configs::genesis& mesh) {
@@ -93,6 +94,8 @@ result<proven_consistency> compare(certified_table heading, std::vector<statemen
   for (const auto& each : all)
     signers.push_back(each.signed_by);
   proven_consistency out;
+  // The signatures cover two heights: that of the table, and that of the order. The signers'
+  // epoch must not have ended before either of them.
   TALLYMESH_TRY(out.basis, asked.basis(signers, std::max(heading.height, heading.order_height),
                                        heading.time_ms));
   std::erase_if(all, [&](const statement& each) {
@@ -132,6 +135,8 @@ result<std::string> consistency_certificate(const certified_table& table,
                                             const trust_anchor& anchor) {
   TALLYMESH_TRY(const auto asked, only_list(members, anchor));
   std::vector<statement> all;
+  // An invalid row is skipped and not reported, because one faulty node must not be able to
+  // prevent the certificate. That node is then listed as missing.
   for (const auto& row : signatures) {
     const auto digests = parse_json(text_at(row, "digests"));
     if (!digests) continue;

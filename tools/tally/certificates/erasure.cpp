@@ -41,9 +41,10 @@ result<const signer_list*> signers_of(const json::value& order, const signer_lis
   return &at->second;
 }
 
-/// Each signature says whether its erasure is the first or the last of its operation. We derive
-/// this from the neighbours in the file. If someone leaves out an erasure, its neighbour
-/// becomes a first or last one, and the signatures no longer match.
+/// Each signature says whether its erasure is the first or the last of its operation. The file
+/// does not store these flags; we derive them from the neighbouring entries. If someone leaves
+/// out an erasure, the entry beside the gap becomes a first or last one, and its signatures no
+/// longer match.
 erasure_place place_in(std::span<const json::value> orders, std::size_t index) {
   const auto& order = orders[index];
   // The comparison with < comes first, so that adding 1 to a forged number cannot overflow.
@@ -58,6 +59,8 @@ erasure_place place_in(std::span<const json::value> orders, std::size_t index) {
   return {number_at(order, "number"), is_first, is_last};
 }
 
+/// Verifies one entry of an order's "nodes". `place` is a copy, because each node signs it with
+/// its own list of places.
 result<signer_list::signer> attester_of(const erasure& erasure, erasure_place place,
                                         const json::value& node, const signer_list& asked) {
   TALLYMESH_TRY(auto out, asked.signer_at(node));
@@ -111,6 +114,8 @@ result<void> add_proven(const json::value& document, const erasure_place& place,
     if (!attested.emplace(text_at(each, "node"), std::move(*places)).second)
       return malformed_certificate("a node is named twice");
   }
+  // The error not_found means that no voter has signed yet. Such a certificate is valid, but it
+  // proves nothing: no attestation counts, so all nodes are still awaited.
   const auto basis = asked->basis(all, erasure.height, erasure.time_ms);
   if (!basis && basis.error().code != errc::not_found) return basis.error();
   std::erase_if(attested,
@@ -139,6 +144,7 @@ result<erasure_certificate> check_certificate(const json::value& file,
   std::set<std::pair<std::string, std::int64_t>> seen;
   std::set<std::string> used_lists;
   for (const auto& entry : all) {
+    // `covered` has an element for each earlier entry, so its size is the index of this one.
     TALLYMESH_CHECK(
         add_proven(entry, place_in({all.data(), all.size()}, covered.size()), lists, out));
     const auto& order = out.erasures.back().order;
@@ -148,6 +154,9 @@ result<erasure_certificate> check_certificate(const json::value& file,
     covered.push_back(signed_part(entry));
     used_lists.insert(text_at(entry, "signers"));
   }
+  // A reader would believe whatever a valid certificate says, so it must have nothing unsigned.
+  // We build the file again from the signed members, and compare. That would still accept a
+  // list of signers that no erasure uses, so we also count the lists.
   if (used_lists.size() != list_at(*members, "signers").size()
       || file_json(anchor, std::move(covered), *members) != file)
     return malformed_certificate("it has parts that no signature covers");

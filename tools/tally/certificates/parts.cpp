@@ -96,14 +96,18 @@ result<std::vector<std::string>> confirm_handovers(const std::vector<handover>& 
   auto trusted = sources_of(anchor);
   for (std::size_t i = 0; i < claimed.size(); ++i) {
     const auto epoch = std::to_string(claimed[i].next.epoch);
-    // The first block of a proof is the one that has ended the epoch.
+    // Both lists begin at genesis, so they have the same handover at the same index. Nodes can
+    // have different signatures for one handover, so we compare only the block that has ended
+    // the epoch. That is the first block of the proof.
     if (i < known_handovers.size()) {
       if (claimed[i].proof.blocks[0]->id == known_handovers[i].proof.blocks[0]->id) continue;
       return make_error(errc::conflict, "invalid " + noun + ": its handover to epoch " + epoch
                                             + " contradicts " + anchor.epochs_file
                                             + "; old keys have signed another history");
     }
-    if (claimed[i].proof.blocks[0]->content.is_recovery()) continue; // it is in genesis
+    // A recovery has no signatures that we would have to trust. The handovers were verified
+    // before, and that accepts only the recoveries that the anchor has.
+    if (claimed[i].proof.blocks[0]->content.is_recovery()) continue;
     if (!anchor.fingerprint.empty())
       return make_error(errc::forbidden, "cannot verify the " + noun + ": " + anchor.epochs_file
                                              + " does not have the voters of epoch " + epoch
@@ -175,6 +179,8 @@ result<void> signer_list::check(signer& signatory, const verifier& matches) cons
     };
     return matches(node.number, signatory.signed_by, keys);
   };
+  // An observer has no proven key. Its signature is valid if it matches the key in the list,
+  // and `basis` decides whether that key counts.
   signatory.is_proven = std::ranges::any_of(node.proven, is_by);
   if (signatory.is_proven || is_by(node.key)) return {};
   return make_error(errc::bad_signature,
@@ -184,6 +190,8 @@ result<void> signer_list::check(signer& signatory, const verifier& matches) cons
 result<proof_basis> signer_list::basis(const std::vector<signer>& checked, block_height height,
                                        std::int64_t time_ms) const {
   const auto name = "epoch " + std::to_string(epoch);
+  // If a recovery has ended the epoch, `last_block` is the recovery's own block. It has
+  // replaced the block that the old voters had at this height, so this height is void, too.
   if (last_block && last_block->content.is_recovery() && height >= last_block->content.height)
     return make_error(errc::conflict, "void certificate: the recovery "
                                           + last_block->id.fingerprint()
@@ -227,6 +235,8 @@ static result<signer_list> parse_signers(const std::string& text,
         || (!out.nodes.empty() && number <= out.nodes.back().number))
       return malformed_certificate("expected signers with ascending numbers and their keys");
     out.nodes.push_back({number, name, *key});
+    // The list also names the observers. Their `proven` stays empty, and they are not counted
+    // as voters.
     const auto* voter = voter_sets[0].find(number);
     if (voter == nullptr || voter->name != name) continue;
     auto& node = out.nodes.back();
@@ -266,6 +276,8 @@ result<signer_lists> read_signers(const json::value& members, const trust_anchor
     const auto index = static_cast<std::size_t>(epoch - mesh.epoch);
     TALLYMESH_TRY(auto list, parse_signers(text, std::span(voter_sets).subspan(index)));
     if (index < ended.size()) list.last_block = ended[index].proof.blocks[0];
+    // A recovery in the anchor has ended this epoch, even if neither list of handovers has it
+    // yet.
     if (const auto* plan = find_plan(mesh.recoveries, list.epoch))
       list.last_block = plan->block;
     list.trusted = trusted;
@@ -308,7 +320,9 @@ result<json::value> fetch_signers(client::connection& client,
   }
   std::string lines;
   result<void> fetched;
-  // An order can be in one of the few blocks between the sealing and the handover.
+  // An order can be in one of the last blocks of an epoch, after the next voter set was sealed.
+  // Its list of signers is then that of the next epoch, whose handover does not exist yet. So
+  // we wait for it.
   poll_until(std::chrono::seconds(10), std::chrono::milliseconds(100), [&] {
     fetched = append_handovers(client, epoch, lines);
     return !fetched || epoch >= needed;

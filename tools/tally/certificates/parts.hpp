@@ -67,6 +67,7 @@ struct proof_basis {
   std::vector<std::string> trusted; ///< phrases for the user
 
   bool is_proven(const std::string& node) const;
+  /// Whether the signature of this node may be used: it is proven or vouched.
   bool counts(const std::string& node) const;
   void add_to(json::object& output) const;
   void add_to(std::vector<std::vector<cell>>& lines) const;
@@ -99,7 +100,8 @@ struct signer_list {
 
   /// The members `node` and `signature`. Errors: malformed, conflict (not in the list).
   result<signer> signer_at(const json::value& object) const;
-  /// Sets `is_proven`. Errors: bad_signature.
+  /// Verifies the signature with the node's proven keys, and then with the key that the list
+  /// names. Sets `is_proven` if one of the former matches. Errors: bad_signature.
   result<void> check(signer& signatory, const verifier& matches) const;
   /// For a statement about the block with this height and time. Errors: conflict (the epoch
   /// had ended before), not_found (no voter has signed, so nothing is proven).

@@ -37,6 +37,8 @@ bool has_same_events(const api::receipt& claimed, const proofs::shown_details& d
   const auto all = details.decoded_events();
   const auto proven = events_as_json(details);
   if (!all || !proven) return false;
+  // A node leaves out the events of a receipt when its answer gets too large, and reports only
+  // their number. The value that an action has returned is one of these events.
   if (claimed.events_left_out)
     return *claimed.events_left_out == all->size() && claimed.events.empty()
            && !claimed.returned;
@@ -57,11 +59,14 @@ bool has_same_result(const api::receipt& claimed, const proofs::operation_facts&
                      const proofs::shown_details& details) {
   const auto& effects = claimed.effects;
   const auto& counts = details.effects;
+  // If some rows of a set were refused, the chain records `done` with the first of them as the
+  // step. The REST interface shows such a receipt as "rows_refused", and not as ok.
   const bool is_partial = facts.result == outcome::done && details.step > 0;
   return claimed.result == (is_partial ? "rows_refused" : to_string(facts.result))
          && claimed.ok == (receipt{.result = facts.result}.ok() && !is_partial)
          && claimed.position == facts.position
-         // The node adds what it knows about its clock.
+         // After a refusal for time, the node replaces the detail with what it knows about its
+         // own clock. No proof has that text.
          && (claimed.detail == details.detail || is_refused_for_time(facts.result))
          && claimed.step.value_or(0) == details.step && std::cmp_equal(claimed.gas, details.gas)
          && effects.stored == counts.stored && effects.deleted == counts.deleted
@@ -78,6 +83,8 @@ public:
     const std::lock_guard guard(mutex_);
     TALLYMESH_TRY(const auto* author, author_at(node));
     std::optional<error> failure;
+    // This callback can only return null, which the reader takes for an unknown contract. Any
+    // other failure must stop the request, so it is passed on in `failure`.
     const auto find_contract = [&](std::string_view name) -> const contracts::contract* {
       const auto found = contract_named(node, std::string(name));
       if (!found && found.error().code != errc::not_found) failure = found.error();
@@ -106,7 +113,8 @@ public:
   result<void> check(client::connection& node, std::string_view lines) override {
     std::map<std::uint64_t, std::vector<api::receipt>> by_height;
     while (!lines.empty()) {
-      // The loader takes a line that it cannot read for no answer, too.
+      // We can skip a line that we cannot read, because the loader does not accept it as an
+      // answer either.
       auto line = api::parse<api::result_line>(take_first_line(lines));
       if (!line) continue;
       if (const auto* skipped = std::get_if<api::skipped_line>(&*line))
@@ -130,6 +138,7 @@ private:
   /// The author, and the unsalted_request_digest.
   using attempt = std::pair<std::string, digest>;
 
+  /// The account with which this gateway executes our operations. The caller holds `mutex_`.
   result<const contracts::principal*> author_at(client::connection& node) {
     const auto url = node.target().url();
     if (!authors_.contains(url)) {
@@ -155,6 +164,9 @@ private:
     for (const auto& each : claims)
       ids.push_back(each.id);
     const auto text = fetch_proof(wait_for_head, [&] { return node.own_proof(ids); });
+    // These two errors say only that no proof can be had at present, so they are passed on
+    // unchanged, and the loader tries again. Any other error makes the receipt unproven, which
+    // ends a load.
     if (!text
         && (text.error().code == errc::unavailable || text.error().code == errc::overloaded))
       return text.error();

@@ -19,6 +19,8 @@ result<bool> check_epoch_end(const proofs::proof& proof, const trust_anchor& anc
     return make_error(errc::conflict, "void proof: the recovery " + plan->fingerprint()
                                           + " has given up its block");
   }
+  // The proof has the handovers up to the epoch of its signers. If the anchor has more, the
+  // next one of these is the handover that has ended this epoch.
   if (anchor.handovers.size() <= proof.handovers.size()) return false;
   const auto& last = anchor.handovers[proof.handovers.size()].proof.blocks[0]->content;
   if (proof.head.height <= last.height && proof.block.entry.time_ms <= last.time_ms)

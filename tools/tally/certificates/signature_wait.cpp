@@ -13,6 +13,8 @@ void await_signatures(
   std::uint64_t read_bytes = 0;
   api::status status;
   progress bar("MiB read", 0);
+  // The real time limit is `deadline`. That can move, and `poll_until` takes only a fixed
+  // limit, so it gets a very long one.
   poll_until(longest_wait, std::chrono::milliseconds(100), [&] {
     if (auto newest = client.status()) status = std::move(*newest);
     const auto state = check_status(status);
@@ -21,6 +23,9 @@ void await_signatures(
         std::max<std::int64_t>(0, static_cast<std::int64_t>(status.certified_bytes));
     const auto new_bytes = latest - counter.value_or(latest);
     counter = latest;
+    // Our node is still reading rows, so the other nodes probably are, too. They can be slower,
+    // so they get as much time again as has passed so far. The counter also grows for other
+    // orders, so we ignore it once our node has signed.
     if (new_bytes > 0 && !state.has_own) {
       read_bytes += static_cast<std::uint64_t>(new_bytes);
       deadline = now + (now - began) + within;

@@ -8,9 +8,9 @@ namespace {
 
 constexpr const char* trust_kind = "tallymesh trust file";
 
-/// Users compare this with other members, so it must be the same at all nodes. Nodes can have
-/// different signatures for the same handover, so it covers only the blocks. That is enough,
-/// because each of these names the next voters.
+/// Users compare the fingerprint with other members, so it must be the same at all nodes. Nodes
+/// can have different signatures for the same handover, so the fingerprint covers only the
+/// block of each handover. That is enough, because this block names the next voters.
 std::string fingerprint_of(const trust_anchor& anchor) {
   auto covered = anchor.mesh.first_voter_set().id().hex();
   for (const auto& each : anchor.handovers)
@@ -45,6 +45,8 @@ result<trust_anchor> anchor_in(std::string_view text) {
     return make_error(errc::malformed, "it is of another kind");
   TALLYMESH_TRY(auto mesh, genesis_in(file));
   const auto lines = text_at(file, "handovers");
+  // We write the file again from the parts that we have read. Any other member would look as if
+  // the fingerprint confirmed it.
   if (*parse_json(write_trust_file(mesh, lines)) != file)
     return make_error(errc::malformed, "it has parts that its fingerprint does not cover");
   TALLYMESH_TRY(auto handovers,

@@ -10,7 +10,8 @@ namespace tallymesh::tally {
 /// The options of commands that check signatures of nodes.
 struct trust_options {
   std::string trust_file = {}, genesis = {}, epochs = {};
-  /// Commands that make a proof set it before `declare`, and then have no such option.
+  /// A command that makes a proof sets this before `declare`, and then has no option
+  /// --allow-few-voters.
   bool allows_few_voters = false;
 
   void declare(command& to);

@@ -46,6 +46,8 @@ bool begins_delivery(std::string_view head, std::string_view inbox) {
 
 void number_set::add(std::int64_t number) {
   if (has(number)) return;
+  // The number can join the range that begins right after it, the one that ends right before
+  // it, or both.
   auto last = number;
   if (const auto next = runs_.find(number + 1); next != runs_.end()) {
     last = next->second;
@@ -73,7 +75,8 @@ result<inbox_file> inbox_file::open(const std::string& path, std::string_view in
     return make_error(errc::conflict, path + ": another process is writing to this file");
   TALLYMESH_CHECK(opened.read_all());
   // A killed writer may have left lines that are not synced yet, or a file whose directory
-  // entry is not synced.
+  // entry is not synced. We will acknowledge these deliveries without writing them again, so
+  // they must be on disk first.
   if (::fsync(file) != 0) return failed(path);
   TALLYMESH_CHECK(opened.sync_directory());
   return opened;
@@ -103,6 +106,8 @@ result<void> inbox_file::read_line(std::string_view head, std::size_t line) {
   return {};
 }
 
+/// Reads the numbers of all complete lines, and sets `size_`. A line can be long and span
+/// several blocks, so only its first `head_bytes` are collected in `head`.
 result<void> inbox_file::read_all() {
   std::string block(read_bytes, '\0'), head;
   std::int64_t at = 0;

@@ -14,7 +14,8 @@ constexpr std::chrono::seconds wait_for_deliveries{20};
 /// Characters of the chain digest that identify the mesh.
 constexpr std::size_t chain_letters = 16;
 
-/// The rest of the line, after number and inbox.
+/// The part of the line that follows number and inbox. `number` is the first member of
+/// api::delivery, so this is its JSON from the first comma on.
 std::string rest_of(const api::delivery& delivery) {
   const auto text = api::to_json(delivery);
   return text.substr(text.find(','));
@@ -41,6 +42,8 @@ result<void> subscriber::run() {
       TALLYMESH_CHECK(write_deliveries(received.deliveries));
       TALLYMESH_CHECK(acknowledge(received.deliveries));
     }
+    // An empty page is not the end while the cursor still moves: the page may have had only
+    // deliveries that we leave open.
     const bool is_at_end = received.deliveries.empty() && after_ == received.next;
     after_ = received.next;
     if (!subscription_.follow) {
@@ -62,10 +65,12 @@ result<void> subscriber::identify() {
   return {};
 }
 
-/// Any sender can store a value that does not decrypt, so such a delivery must not hold up the
-/// others. It is not written either, because the file takes each number only once.
+/// Notes a delivery with a value that was not decrypted. It is not acknowledged, and must not
+/// hold up the others, because any sender can store such a value. It is not written either: the
+/// file takes each number only once, so a readable version could never follow.
 void subscriber::leave_open(const api::delivery& delivery, const std::string& cause) {
   if (!first_left_) first_left_ = delivery.number;
+  // A retry meets the same deliveries again, but each is reported and counted only once.
   if (delivery.number <= last_left_) return;
   last_left_ = delivery.number;
   const auto text = "the delivery " + std::to_string(delivery.number) + " of " + delivery.table

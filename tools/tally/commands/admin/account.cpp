@@ -75,6 +75,9 @@ result<managed_account> find_account(const account_options& options) {
   auto where = options.where;
   const auto separator = options.name.find('@');
   const auto party = separator == std::string::npos ? "" : options.name.substr(separator + 1);
+  // The name has a party, but neither --url nor --as says whose administrator we are. If the
+  // party has a node in the mesh directory, we ask that node. Otherwise we act as an account of
+  // that party, such as admin@mall, and `find_gateway` looks for the node that keeps its token.
   if (!party.empty() && where.url.empty() && where.account.find('@') == std::string::npos) {
     TALLYMESH_TRY(const auto nodes, nodes_here(where.mesh, with_retired::yes));
     if (std::ranges::count(nodes, party) > 0)
@@ -129,8 +132,9 @@ exit_code run_key(const account_options& options, const invocation& args) {
 
 // --- tokens
 
-/// As the tokens file of `node` has it: only the node's own accounts have no party. `party` is
-/// for a name without one.
+/// Returns the name of an account as the tokens file of `node` has it: "li-na" for an account
+/// of the node's own party, and "li-na@mall" for all others. `party` is assumed if `account`
+/// names none.
 std::string name_at_node(const std::string& account, const std::string& party,
                          const std::string& node) {
   const auto full = account.find('@') == std::string::npos ? account + "@" + party : account;
@@ -163,6 +167,7 @@ error lost_token(const account_options& options, const std::string& cause) {
 
 /// Call it after printing a token. It fails if the output was lost and the token was not saved.
 exit_code confirm_output(const account_options& options) {
+  // With --file, --save has no effect, so the output is the only copy of the token.
   if (std::cout.flush() || (options.save && options.tokens_file.empty())) return exit_code::ok;
   return report(lost_token(options, "cannot write to standard output"));
 }
@@ -179,7 +184,8 @@ result<std::string> new_token(const account_options& options, const gateway& at,
         << "warning: the former token has ended, but the chain has not recorded this yet. "
            "The node keeps trying;\nuntil then, a restored backup would accept that token\n";
   const auto file = token_file(at.directory, options.name);
-  // A saved token that has just ended would lock its user out.
+  // Even without --save, we replace a token that was saved earlier. It has just ended, and
+  // would lock its user out. If that fails, it is no error, because the new token is printed.
   if (!options.save && (at.directory.empty() || ::access(file.c_str(), W_OK) != 0))
     return token;
   const auto saved = configs::replace_file(file, token + "\n");
@@ -198,7 +204,9 @@ void print_token(const account_options& options, const gateway& at, const std::s
   std::cout << token << '\n';
 }
 
-/// Whoever has stolen an administrator's token can have set passwords with it.
+/// Warns of the passwords that were set by invitations of the account `name`. Whoever has
+/// stolen an administrator's token can have set passwords with it, and a new token does not end
+/// these.
 void name_invited_accounts(client::connection& client, const std::string& name) {
   const auto credentials = client.credentials();
   if (!credentials) return; // only administrators see them
@@ -230,6 +238,8 @@ exit_code run_token(const account_options& command_line, const invocation& args)
   const auto caller = client.whoami();
   if (!caller) return report(caller.error());
   options.name = name_at_node(options.name, caller->home, caller->node);
+  // This must come first. If the caller replaces its own token, `client` can ask nothing
+  // afterwards.
   name_invited_accounts(client, options.name);
   const auto token = new_token(options, *at, client);
   if (!token) return report(token.error());

@@ -8,7 +8,9 @@
 
 namespace tallymesh::tally {
 
-/// A browser is usually on another machine than a node that listens on all addresses.
+/// The URL of the gateway for a browser. We reach a node that listens on all addresses by a
+/// loopback address, but the browser is usually on another machine. So we take the first host
+/// name from the node's configuration, if it has one.
 static std::string browser_url(const gateway& at) {
   if (at.directory.empty()) return at.target.url();
   auto target = at.target;

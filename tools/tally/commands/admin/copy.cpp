@@ -66,6 +66,7 @@ exit_code list_copies(const copy_options& options, const invocation& args) {
 exit_code register_copy(const copy_options& options, const invocation& args) {
   auto arguments = arguments_for_copy(options.name);
   auto names = options.contracts;
+  // The contract expects the names with spaces between them.
   std::ranges::replace(names, ',', ' ');
   arguments["account"] = options.account.substr(0, options.account.find('@'));
   arguments["kind"] = options.kind;

@@ -78,6 +78,7 @@ struct share_plan {
       for (const auto& owner : each.scope.json.get_object())
         rows +=
             (rows.empty() ? "" : ", ") + std::string(owner.key()) + " " + shown(owner.value());
+      // `count` selects the same member in both sums: that of the scope, and that of all keys.
       const auto count = each.can_share ? &counts::here : &counts::elsewhere;
       ++(scopes[{each.field, rows.empty() ? "all" : rows}].*count);
       ++(all.*count);
@@ -142,6 +143,8 @@ exit_code run_share(const encryption_options& options, const invocation& args) {
   if (!args.json()) plan->print(printable(options.reader));
   const bool shares =
       plan->all.here > 0 && (options.yes || (!args.json() && cli::agrees("Share them?")));
+  // The second pass shares the keys. It names the public key that the user has seen in the
+  // plan, so that they cannot go to a key that has replaced it meanwhile.
   if (shares) plan = read_plan(node, options, plan->reader_key);
   if (!plan) return report(plan.error());
   if (args.json()) {
@@ -197,6 +200,8 @@ exit_code run_verify_disclosure(const encryption_options& options, const invocat
       return make_error(errc::malformed,
                         options.file + " is no disclosure: " + claimed.error().context);
     TALLYMESH_TRY(auto opened, node.check_disclosure(*claimed));
+    // The node answers with the value and the time that the chain has. A person reads those in
+    // the file, so they must be the same.
     const bool has_value = claimed->value.json == opened.value.json;
     if (!has_value || claimed->time_ms != opened.time_ms)
       return make_error(errc::not_found, options.file + " has been changed: its "

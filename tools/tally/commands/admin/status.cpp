@@ -61,6 +61,8 @@ struct other_members {
 result<other_members> find_other_members(const std::vector<gateway>& gateways,
                                          std::vector<client::connection>& clients,
                                          const std::vector<result<api::status>>& statuses) {
+  // We add 1 so that a node that has answered with height 0 ranks above one that has not
+  // answered.
   const auto best = std::ranges::max_element(
       statuses, {}, [](const auto& x) { return x ? x->height + 1 : 0; });
   if (!*best) return other_members{};
@@ -74,7 +76,8 @@ result<other_members> find_other_members(const std::vector<gateway>& gateways,
   return out;
 }
 
-/// The copies as the account sees them at the first node that answers and is not cut off.
+/// The copies as the account sees them at one node: the first one that is running, or else the
+/// first one that has answered.
 result<api::copy_list> read_copies(std::vector<client::connection>& clients,
                                    const std::vector<result<api::status>>& statuses) {
   const auto rank = [](const result<api::status>& status) {
@@ -198,6 +201,7 @@ exit_code run_status(status_options options, const invocation& args) {
         std::cerr << "  " << (*gateways)[i].node << ": "
                   << printable(statuses[i].error().context) << '\n';
   }
+  // These errors are reported last, so that the user still gets the state of the nodes.
   if (!others)
     return report(make_error(others.error().code,
                              "cannot list the other members: " + others.error().context));

@@ -47,11 +47,15 @@ result<api::audit_page> read_entries(const audit_options& options, client::conne
     bar.update(all.entries.size());
   } while (all.next && all.entries.size() < options.limit);
   bar.finish();
+  // Old files are removed, so a search could seem to show that nobody has read anything in a
+  // time that the log no longer covers. The names of files sort by their times.
   TALLYMESH_TRY(const auto list, node.audit_files());
   if (since_ms && !list.files.empty()
       && audit::file_name_at(*since_ms) < list.files.front().name)
     std::cerr << "the log begins after --since, with the file "
               << printable(list.files.front().name) << '\n';
+  // The node returns entries in the order of writing. An entry that sums several requests is
+  // written later, but has the time of the first one.
   std::ranges::stable_sort(all.entries, std::greater(), &api::audit_entry::time_ms);
   return all;
 }
@@ -103,6 +107,8 @@ exit_code show_audit_log(const audit_options& options, const invocation& args) {
 class activity_totals {
 public:
   void add(const client::row& row, std::int64_t time_ms) {
+    // For the result of a comparison, the last part of the key is its time and number, so that
+    // it is added to no other row.
     auto& total =
         totals_[{row.text("node"), row.text("account"), row.text("subject"), row.text("kind"),
                  row.text("result").empty() ? "" : row.text("time") + row.text("number")}];
@@ -114,7 +120,9 @@ public:
       for (const char* field : {"result", "name"})
         if (member(row.fields, field)) total.get_object()[field] = row.text(field);
     }
-    constexpr std::int64_t max_count = INT64_MAX / 2; // another node can claim any number
+    // Another node can claim any number. We limit both terms, so that their sum cannot
+    // overflow.
+    constexpr std::int64_t max_count = INT64_MAX / 2;
     for (const char* field : {"requests", "rows", "decrypted", "differences"})
       if (member(row.fields, field))
         total.get_object()[field] = std::min(number_at(total, field), max_count)
@@ -175,9 +183,11 @@ result<json::value> read_activity(const audit_options& options, client::connecti
   std::uint64_t rows = 0;
   const auto add = [&](const client::row& row) {
     const auto fits = [&](const std::string& filter, std::string_view field) {
+      // --by can name an account without its party: "li-na" matches "li-na@hq".
       return filter.empty() || filter == row.text(field)
              || row.text(field).starts_with(filter + "@");
     };
+    // Without --since, `since_ms` is empty, and every time compares as greater than that.
     const auto time_ms = contracts::microseconds_from_text(row.text("time")).value_or(0) / 1000;
     if (fits(options.table, "subject") && fits(options.account, "account")
         && fits(options.kind, "kind") && time_ms >= since_ms
@@ -186,13 +196,17 @@ result<json::value> read_activity(const audit_options& options, client::connecti
     bar.update(++rows);
     return true;
   };
+  // The rows are selected by their log file, which is named after the time of its creation. A
+  // new file begins each day, so entries after --since can be in a file that is up to a day
+  // older.
   const auto first_file = audit::file_name_at(since_ms.value_or(0) - audit::day_ms);
   for (const auto& name : names)
     TALLYMESH_CHECK(
         node.each_row(contracts::audit::activity_table,
                       {{"node", name}, {"party", only_party}, {"file.gte", first_file}}, add));
   auto list = totals.list();
-  // A misspelt table must not look like one that nobody has read.
+  // A misspelt table must not look like one that nobody has read. We ask for the rights to it
+  // only to get the error for an unknown table.
   if (list_of(list).empty() && !options.table.empty())
     TALLYMESH_CHECK(node.access(options.table, {}, {}));
   return list;
@@ -245,6 +259,8 @@ result<api::audit_file_list> copy_audit_log(const audit_options& options,
                                          + std::strerror(errno) + "; name a new directory");
   progress bar("files copied", list.files.size());
   for (std::uint64_t count = 0; auto& file : list.files) {
+    // The name comes from the node and becomes a part of a path, so it must not lead out of the
+    // directory.
     if (!audit::is_file_name(file.name))
       return make_error(errc::malformed, "the node names a file that no audit log has");
     const auto path = options.directory + "/" + file.name;
@@ -252,6 +268,7 @@ result<api::audit_file_list> copy_audit_log(const audit_options& options,
     for (std::uint64_t start = 0; out && start < file.size_bytes;) {
       TALLYMESH_TRY(const auto part, node.audit_file(file.name, start));
       if (part.empty()) return make_error(errc::damaged, file.name + " has become shorter");
+      // The newest file can have grown since it was listed. We copy only the listed size.
       out << std::string_view(part).substr(0, file.size_bytes - start);
       start += part.size();
     }
@@ -323,6 +340,9 @@ result<verified_log> verify_log(const audit_options& options, client::connection
   const auto check = [&](const client::row& row) {
     const auto anchor = audit::anchor::from_row(row.fields);
     const auto file = std::ranges::find(log.files, anchor.file, &api::audit_file::name);
+    // A copy cannot have the entries that were written after it was made. So if an anchor is
+    // later than --at, the copy may end before it. If the copy does have its bytes, we verify
+    // them like all others.
     if (is_later(row)
         && (file == log.files.end() || file->size_bytes < anchor.start + anchor.size_bytes))
       log.later_entries += anchor.lines;

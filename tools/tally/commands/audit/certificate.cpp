@@ -36,14 +36,18 @@ std::string new_salt() {
 }
 
 /// The key prefix of the rows to which party_in limits this account. Empty if it may read all
-/// of them, or none.
+/// of them, or none. It is also empty if the table cannot be found, because the order then
+/// fails with a better message.
 result<std::string> own_prefix(client::connection& client, const std::string& full_name) {
   const auto name = table_name::from_text(full_name);
   const auto contract = name ? contract_in_force(client, name->contract) : name.error();
   const auto* table = contract ? contract->find_table(name->table) : nullptr;
-  if (table == nullptr || table->owner_fields == 0) return std::string(); // the order decides
+  if (table == nullptr || table->owner_fields == 0) return std::string();
   TALLYMESH_TRY(const auto session, client.whoami());
   const auto account = client::principal_of(session);
+  // Each element stands for one value that the account may read, as a row with a single field.
+  // So `[0][0]` is the name of that field and its value. One prefix covers all readable rows
+  // only if there is one such value, and it is for the first field of the key.
   const auto reader_rows = own_rows_of(*table, table->readers, account.actor());
   if (reader_rows.empty() || may_read(*table, account.actor())) return std::string();
   std::string prefix;
@@ -56,7 +60,8 @@ result<std::string> own_prefix(client::connection& client, const std::string& fu
           + "; choose those to certify with --prefix, the first values of their keys");
 }
 
-/// Returns the id of the order. It is computed here, because the node could name an older one.
+/// Orders the certificate, and returns the id of the order. We compute this id ourselves,
+/// because a faulty node could answer with the id of an older order.
 result<std::string> order(client::connection& client, const certificate_options& options) {
   TALLYMESH_TRY(const auto session, client.whoami());
   json::object arguments{{"table", options.table}, {"salt", new_salt()}};
@@ -73,7 +78,7 @@ result<certified_table> ordered_table(client::connection& client, const std::str
                                       const json::value& row) {
   certified_table out;
   out.order = id;
-  // The row of an order never changes.
+  // The row of an order never changes, so its last change has the height of the order.
   TALLYMESH_TRY(const auto stored, client.row_details(certificates_table, {id}));
   if (stored.last_change) out.order_height = stored.last_change->height;
   out.table = text_at(row, "subject");
@@ -105,6 +110,7 @@ result<std::vector<json::value>> wait_for_signatures(client::connection& client,
   result<std::vector<json::value>> signature_rows = std::vector<json::value>{};
   await_signatures(client, std::chrono::seconds(timeout_s), [&](const api::status& status) {
     signature_rows = list_table(client, signatures, {{"id", id}});
+    // An error ends the wait, and is returned below.
     if (!signature_rows) return signature_state{.is_complete = true};
     return signature_state{.is_complete = !is_awaited(status, *signature_rows),
                            .has_own = has_signed(status.node, *signature_rows)};
@@ -174,11 +180,14 @@ exit_code show(const proven_consistency& proven, const invocation& args) {
   return proven.is_quorum() ? exit_code::ok : exit_code::differs;
 }
 
-/// The node could have changed the order. Its id needs no check: the signatures were verified
-/// with ours.
+/// A faulty node could have submitted another order than ours, so we compare what was certified
+/// with the options. The id of the order needs no check, because the signatures were verified
+/// against the id that we had.
 result<void> check_answer(const certified_table& answer, const certificate_options& options) {
   if (!options.table.empty() && answer.table != options.table)
     return wrong_answer("it has certified " + answer.table + " instead of " + options.table);
+  // With --id, the prefix and the height are checked only if the user has given them. A new
+  // order without --at certifies the block that contains the order.
   if ((options.id.empty() || !options.prefix.empty()) && answer.prefix != options.prefix)
     return wrong_answer("it has certified other rows of " + answer.table);
   const bool wants_newest = options.height == 0 && options.id.empty();
@@ -211,6 +220,7 @@ result<proven_consistency> make(certificate_options options, const trust_anchor&
     TALLYMESH_TRY(id, order(client, options));
   }
   TALLYMESH_TRY(const auto text, collect_certificate(client, id, options.timeout_s, anchor));
+  // This advice comes before the verification, which fails if no voter has signed yet.
   if (!list_at(*parse_json(text), "missing").empty())
     std::cerr << "other nodes can still sign it within an hour: tally proof table --id " << id
               << '\n';

@@ -135,7 +135,9 @@ result<std::optional<std::vector<std::string>>> find_imbalances(const std::strin
   return imbalances;
 }
 
-/// `signature`: a row of reconciliation.signatures, for an order of this table.
+/// `signature`: a row of reconciliation.signatures, for an order of this table. For an order of
+/// all tables, its field "digests" has the whole answer. For one table, that field has only the
+/// digest of the salt, and the result is in other fields.
 result<api::table_digests> digests_in(const json::value& signature, std::string_view table) {
   if (table == contracts::reconciliation::all_tables)
     return api::parse<api::table_digests>(text_at(signature, "digests"));
@@ -163,6 +165,8 @@ public:
 
   void ask_each(const std::vector<gateway>& gateways) {
     auto clients = clients_of(gateways);
+    // An attempt returns true if no further one is needed: it has a result, or fewer than two
+    // nodes have answered, so that there is nothing to compare.
     const auto attempt = [&] {
       const auto answers = read_digests(clients, await_height(clients));
       nodes.clear();
@@ -171,8 +175,10 @@ public:
       verdict = compare(nodes);
       return verdict.complete || count_of(answers) < 2;
     };
+    // --timeout does not include the time for reading the tables. We add that of the first
+    // attempt only; if each attempt moved the deadline, the attempts might never end.
     if (!attempt() && clock::now() < deadline_ + reading_time_) {
-      deadline_ += reading_time_; // only once, so that the attempts end
+      deadline_ += reading_time_;
       poll_until(time_left(), std::chrono::milliseconds(200), attempt);
     }
     for (std::size_t i = 0; verdict.complete && i < clients.size(); ++i)
@@ -206,6 +212,7 @@ public:
       return std::optional(id.error().context);
     }
     result<bool> is_done = true;
+    // An error of `collect` also ends the wait.
     await_signatures(client_, time_left(), [&](const api::status&) {
       is_done = collect(*id, table);
       return signature_state{.is_complete = !is_done || *is_done,
@@ -276,6 +283,7 @@ private:
     std::vector<std::uint64_t> rows_read(clients.size());
     const auto answers =
         ask_all(clients, [&](client::connection& client) -> result<api::table_digests> {
+          // `ask_all` passes references into `clients`, so the address gives us the index.
           const auto number = static_cast<std::size_t>(&client - clients.data());
           if (!at.states[number]) return at.states[number].error();
           return client.digests_at(at.height, [&](const api::digest_page& page) {
@@ -305,7 +313,8 @@ private:
     if (overview_.alive() < overview_.answer.quorum)
       return make_error(errc::overloaded, "the others cannot be asked, because " + gateway_.node
                                               + " sees no quorum");
-    // The nodes add a secret salt, so this one need not be random.
+    // The order needs a salt, and we pass zeros. It need not be random, because the nodes add a
+    // secret salt of their own.
     TALLYMESH_TRY(const auto receipt, perform(client_, {"reconciliation",
                                                         "certify",
                                                         {{"table", std::string(table)},
@@ -352,7 +361,9 @@ private:
 
   void check_books(const std::string& node, client::connection& client) {
     const auto imbalances = find_imbalances(node, client);
-    if (!imbalances) { // A node that has just stopped does not differ.
+    // A node can have stopped just after it gave its digests. That is no difference, so
+    // "identical" becomes "not compared", and a difference that was found stays.
+    if (!imbalances) {
       verdict.differences.push_back(
           node + ": cannot read the accounts: " + imbalances.error().context);
       if (verdict.identical) verdict.identical = verdict.complete = false;

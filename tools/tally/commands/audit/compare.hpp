@@ -7,7 +7,8 @@
 
 namespace tallymesh::tally {
 
-/// Empty unless the account has a token for each member in the mesh directory.
+/// The gateways of all members. Empty unless the account has a token for each of them in the
+/// mesh directory, and also if --url, --token or --node chooses one node.
 std::vector<gateway> gateways_of_all(const gateway_options& where,
                                      const membership::overview& now);
 

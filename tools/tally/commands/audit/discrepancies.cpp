@@ -29,7 +29,9 @@ bool has_ended(const json::value& discrepancy) {
          || text_at(discrepancy, "state") == "withdrawn";
 }
 
-/// The node that must act next.
+/// The node that must act next; empty if the discrepancy has ended. "from" has opened it, and
+/// "to" was asked. The field "agreed" names the side that has agreed to close it. It is the
+/// turn of the asked node until that node has agreed.
 std::string waits_for(const json::value& discrepancy) {
   return has_ended(discrepancy)
              ? ""
@@ -130,6 +132,8 @@ result<api::discrepancy_details> read_discrepancy(client::connection& client,
   while (whole.next) {
     TALLYMESH_TRY(auto page, client.discrepancy(id, {{"after", *whole.next}}));
     std::ranges::move(page.rows, std::back_inserter(whole.rows));
+    // A cursor that does not advance ends the loop, so that a faulty node cannot keep us here
+    // by repeating it.
     if (page.next.value_or(0) <= *whole.next) page.next.reset();
     whole.next = page.next;
   }
@@ -144,6 +148,7 @@ void add_difference(const api::discrepancy_details::disputed_row& row,
     if (values->is_object())
       for (const auto& field : values->get_object())
         fields.emplace(field.key());
+  // A row without any field still gets one line, which shows its key.
   if (fields.empty()) fields.insert("");
   for (const auto& field : fields) {
     const auto value_in = [&](const json::value& values, const cell& otherwise) -> cell {
@@ -217,6 +222,8 @@ exit_code run_act(const discrepancy_options& options, const invocation& args,
   json::object arguments{{"id", options.id}};
   if (!options.answer.empty()) arguments["answer"] = options.answer;
   if (!options.note.empty()) arguments["note"] = options.note;
+  // The action takes all ids as one string of bytes, so their hexadecimal forms are joined
+  // without a separator.
   std::string operations;
   for (const auto& each : options.operations)
     operations += each;
@@ -226,6 +233,8 @@ exit_code run_act(const discrepancy_options& options, const invocation& args,
 
 exit_code run_close(const discrepancy_options& options, const invocation& args) {
   const auto code = run_act(options, args, "close");
+  // Closing needs both sides, so success does not mean that the discrepancy has ended. We read
+  // it again, also after a refusal, to tell the user who must act next.
   const auto at = find_gateway(options.where);
   if (!at || code == exit_code::failed) return code;
   client::connection client(at->target);

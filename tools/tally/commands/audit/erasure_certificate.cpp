@@ -46,13 +46,15 @@ json::object json_of_certificate(const erasure_certificate& certificate) {
           {"erasures", std::move(erasures)}};
 }
 
-/// The texts and natural numbers that have this encoding, such as ` (text "P-17")`; empty if
-/// there are none. A certificate does not have the types of the key, so a decimal lacks its
-/// point.
+/// Guesses the parts of an encoded key, such as ` (text "P-17")`. A certificate does not have
+/// the types of the key, so we recognise only texts and numbers that are not negative, and a
+/// decimal lacks its point. Returns an empty text if the key has anything else.
 std::string reading_of(bytes_view key) {
   constexpr std::uint8_t sign_bit = 0x80; // no text begins with it
   std::vector<std::string> parts;
   while (!key.empty()) {
+    // A number has eight bytes, big-endian and with the sign bit inverted. So it begins with
+    // 0x80 if it is from 0 to 2^56 - 1. A text ends with a zero byte.
     if (key.front() == sign_bit && key.size() >= sizeof(std::uint64_t)) {
       parts.push_back("digits " + std::to_string(boost::endian::load_big_u56(key.data() + 1)));
       key = key.subspan(sizeof(std::uint64_t));
@@ -139,8 +141,8 @@ result<erasure_certificate> check_certificate_text(const std::string& text,
   return check_certificate(file, anchor);
 }
 
-/// The node could answer with another operation, or could have ordered another erasure under
-/// this id.
+/// Checks that the certificate is the one that the user has asked for. A faulty node could
+/// answer with that of another operation, or could have ordered another erasure under this id.
 result<void> check_covers_request(client::connection& client,
                                   const std::vector<proven_erasure>& all,
                                   const certificate_request& request) {
@@ -156,6 +158,11 @@ result<void> check_covers_request(client::connection& client,
       return make_error(errc::bad_config, "there is no table " + request.table);
     TALLYMESH_TRY(key, contracts::key_from_text(*table, table->key, key_parts(request.key)));
   }
+  // An operation also has an order for each earlier key of the row. Such an order erases only
+  // the history of that row, so it does not show that the key was erased. The exception is the
+  // first order: if the user has named a key that the row has left, all orders are for earlier
+  // keys, and that for the named key comes first (`erase_departed_row` in
+  // contracts/builtin/erasure.cpp).
   for (const auto& each : all)
     if (each.order.table == request.table && (!each.order.is_earlier_key || &each == all.data())
         && (!key || each.order.key == *key))
@@ -179,6 +186,8 @@ result<erasure_certificate> fetch_certificate(client::connection& client,
       certificate.places.add_awaited(
           {*kind, each.name,
            each.state == "waiting" ? place_state::waiting : place_state::excepted, each.why});
+  // A certificate with an erasure that no voter has signed proves nothing about it, so it is
+  // not saved.
   const auto is_signed = [](const proven_erasure& each) { return each.basis.has_value(); };
   if (!request.to.empty() && std::ranges::all_of(certificate.erasures, is_signed))
     TALLYMESH_CHECK(write_certificate(request.to, answer.certificate));

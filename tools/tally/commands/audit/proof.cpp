@@ -71,7 +71,9 @@ void print_proof(const json::value& proven, const proof_basis& basis) {
   for (const auto& operation : list_at(proven, "operations")) {
     const auto key = text_at(operation, "author_key");
     lines.push_back({"operation", text_at(operation, "id")});
-    // The last vote, or a request for a step, has only started a migration.
+    // The changes of a migration belong to the operation that has triggered it: the last vote,
+    // or a request for a step. Its account has not chosen the values, so we do not call it the
+    // author.
     const bool has_migrated =
         std::ranges::any_of(list_at(operation, "changes"), [](const auto& each) {
           return member(each, "migration") != nullptr;
@@ -118,6 +120,8 @@ struct fetched_proof {
   proven_block proven;
 };
 
+/// Fetches a proof and verifies it. The result has exactly one operation, because a proof
+/// without any is not valid.
 result<fetched_proof> fetch_checked(const proof_options& options, const trust_anchor& anchor,
                                     const std::function<result<api::proof_text>()>& ask) {
   TALLYMESH_TRY(auto text, fetch_proof(std::chrono::seconds(options.timeout_s), ask));
@@ -210,6 +214,7 @@ result<trust_anchor> make_trust_file(const trust_file_options& options) {
   std::int64_t epoch = local.mesh.epoch;
   std::string handovers;
   TALLYMESH_CHECK(append_handovers(client, epoch, handovers));
+  // This only verifies the handovers, against the local genesis.
   TALLYMESH_CHECK(read_handovers(handovers, local.mesh.first_voter_set(), local.mesh.chain,
                                  local.mesh.recoveries));
   TALLYMESH_TRY(const auto status, client.status());

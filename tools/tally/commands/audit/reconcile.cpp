@@ -58,7 +58,8 @@ result<void> write_report(const std::string& file, const reconcile_result& outco
   return {};
 }
 
-/// Names the rows that the file of corrections does not contain.
+/// Prints `title` and the keys of the differences for which `is_named` is true. It is for the
+/// rows that the file of corrections does not contain, or not completely.
 void name_rows_if(const reconcile_result& outcome,
                   const std::function<bool(const row_difference&)>& is_named,
                   const std::string& title) {
@@ -213,6 +214,8 @@ exit_code run_reconcile(const reconcile_options& options, const invocation& args
   const auto took = std::chrono::steady_clock::now() - started;
   const auto code = show_and_ask(options, done, args);
   if (options.record.empty()) return code;
+  // If the report, the corrections or --open have failed, we record a failure although the
+  // table was compared. The recorded result then agrees with the exit code.
   const auto recorded =
       record(options,
              done && code == exit_code::failed

@@ -58,11 +58,14 @@ exit_code run_new(const contract_options& options, const invocation&) {
   return exit_code::ok;
 }
 
-/// Whether all who can store rows of the table may read all of its rows.
+/// Whether all who can store rows of the table may read all of its rows. We cannot tell which
+/// tables an action writes, so the callers of all actions count as writers.
 bool writers_read_all(const contracts::contract& declared, const contracts::table& table) {
   using kind = contracts::grantee::kind;
   const auto reads_all = [&](const contracts::grantee& writer) {
     return std::ranges::any_of(table.readers, [&](const contracts::grantee& reader) {
+      // A reader with party_in sees only the rows of its own party, even if the same entry lets
+      // it write.
       const bool is_same = reader.type == writer.type && reader.at == writer.at
                            && reader.name == writer.name && reader.type != kind::party_in;
       return (is_same || reader.type == kind::anyone)
@@ -75,7 +78,9 @@ bool writers_read_all(const contracts::contract& declared, const contracts::tabl
             });
 }
 
-/// What the refusal `not_unique` tells about the rows of others; empty if nothing.
+/// A writer that gets the refusal `not_unique` learns that some row has these values, even if
+/// it may not read that row. Returns whose rows this can be, for a warning; empty if it can
+/// only be a row that the writer may read.
 std::string revealed_by(const contracts::table& table, const contracts::field_numbers& unique) {
   using kind = contracts::grantee::kind;
   const auto name_of = [&](contracts::field_number number) {

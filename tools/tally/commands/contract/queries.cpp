@@ -96,7 +96,8 @@ exit_code show_proposal(const gateway& at, const contract_options& options,
     return code;
   }
   print_proposal(*details);
-  // The verdicts already say if the file is invalid.
+  // The error bad_config means that a source is not a valid contract. We do not report it,
+  // because the verdicts above already say if the proposed file is invalid.
   if (const auto compared = print_encryption_differences(client, *details);
       !compared && compared.error().code != errc::bad_config)
     std::cerr << "tally: cannot compare the readers of encrypted fields: "
@@ -122,6 +123,7 @@ result<void> add_running_steps(client::connection& client,
 exit_code run_status(const contract_options& options, const invocation& args) {
   const auto at = find_gateway(options.where);
   if (!at) return report(at.error());
+  // The argument is either the id of a proposal or the name of a contract.
   if (operation_id::from_hex(options.proposal)) return show_proposal(*at, options, args);
   if (options.wait)
     return report(
@@ -179,6 +181,7 @@ exit_code run_history(const contract_options& options, const invocation& args) {
                      text_at(proposal, "proposer"), voters});
     all.push_back(*details);
   }
+  // Without any line, the contract may not exist at all. We ask for it only to get that error.
   if (lines.empty()) {
     const auto in_force = client.contract(options.name);
     if (!in_force) return report(in_force.error());
@@ -277,6 +280,8 @@ struct node_version {
   bool has_answered = true;
 };
 
+/// A node that says that it has no such contract has answered, so it counts as different and
+/// not as silent.
 node_version version_in(std::string node, const auto& answer) {
   if (answer) return {std::move(node), std::to_string(answer->version), answer->digest};
   return {.node = std::move(node),
@@ -297,6 +302,8 @@ result<std::vector<node_version>> versions_through_chain(const contract_options&
   TALLYMESH_TRY(const auto digests,
                 digests_through_chain(own, now, "mesh.contracts",
                                       std::chrono::seconds(options.timeout_s)));
+  // The digests are from a later height than `first`. They confirm that version only if it is
+  // still in force.
   if (version_in(first.node, client.contract(options.name)).digest != first.digest)
     return make_error(errc::conflict, options.name + " has just changed; verify it again");
   const auto ours = std::ranges::find(digests, first.node, &node_digest::node);
@@ -359,6 +366,8 @@ exit_code run_verify(const contract_options& options, const invocation& args) {
   const auto all = std::ssize(*versions),
              same = std::ranges::count(*versions, file_digest, &node_version::digest),
              silent = std::ranges::count(*versions, false, &node_version::has_answered);
+  // If each node that has answered runs this file, but some are silent, we know neither result.
+  // That is a failure, and not a difference.
   auto code = exit_code::differs;
   if (same == all)
     code = exit_code::ok;

@@ -76,6 +76,9 @@ exit_code submit_and_print(const gateway_options& at, const verify_options& veri
   const auto receipt = perform(client, request);
   if (!receipt) {
     report(receipt.error());
+    // With these two errors, the operation may have been executed: the node has not answered,
+    // or --verify could not confirm its receipt. So they must not get the exit code of a
+    // refusal.
     const auto code = receipt.error().code;
     return code == errc::unavailable || code == errc::damaged ? exit_code::failed
                                                               : exit_code::differs;
@@ -99,6 +102,8 @@ exit_code run_call(const action_call& options, const invocation& args) {
 }
 
 result<client::operation> read_transaction(const std::string& file) {
+  // JSON needs at most six characters for a byte (\u001f), so the text of the largest operation
+  // fits into this limit.
   TALLYMESH_TRY(const auto text, configs::read_bounded(file, 6 * limits::max_operation_bytes));
   const auto steps = parse_json(text);
   if (!steps || !steps->is_array())

@@ -102,6 +102,8 @@ std::string changer_text(const api::row_change& change) {
          + change.author + ")";
 }
 
+/// Says on stderr up to when the values are those of earlier versions of the table. `changes`
+/// are newest first, so the first time that we see for each form is its latest.
 void name_earlier_forms(const std::vector<api::row_change>& changes) {
   std::map<std::string, std::int64_t> newest_ms;
   for (const auto& each : changes)

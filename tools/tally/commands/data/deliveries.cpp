@@ -78,6 +78,8 @@ public:
     if (number_at(row, "number") >= newest.number)
       newest = {state_of(row), number_at(row, "number"), number_at(row, "deadline_ms"),
                 number_at(row, "handed_over_ms")};
+    // This bounds the memory. We let the map grow to twice the limit, so that the cost of
+    // `keep_newest` is spread over many rows.
     if (all_.size() > 2 * options_.limit) keep_newest();
   }
   void finish() {
@@ -132,6 +134,8 @@ result<void> read_all(client::connection& client, const delivery_options& option
   TALLYMESH_CHECK(read_recipients(client, into));
   client::parameters conditions;
   if (!options.recipient.empty())
+    // The recipient is "party" or "account@party". Without an @, `npos + 1` is 0, which gives
+    // the whole text.
     conditions.emplace_back("party", options.recipient.substr(options.recipient.find('@') + 1));
   else if (!options.table.empty())
     conditions.emplace_back("table", options.table);
@@ -151,6 +155,9 @@ result<void> read_late(client::connection& client, std::int64_t now, delivery_ma
     if (candidate.late(now)) into.add(row);
     return true;
   };
+  // The chain marks a delivery as late only when it is handed over. Those that are still open
+  // after their deadline have no mark, so we also read the open ones of each party that has an
+  // inbox.
   TALLYMESH_CHECK(client.each_row(deliveries_table, {{"late", "true"}}, add_if_late));
   for (const auto& [party, applied] : into.applied)
     TALLYMESH_CHECK(

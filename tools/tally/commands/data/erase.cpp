@@ -50,6 +50,8 @@ result<referring_rows> rows_with(client::connection& client, const api::table_su
   referring_rows referring{.table = table.table,
                            .may_have_others = !table.readable || !table.all_rows || is_hidden};
   if (!table.readable) return referring;
+  // If the node can select by these fields, it does. Otherwise `conditions` stays empty, and we
+  // read the whole table and compare the fields ourselves.
   client::parameters conditions;
   for (std::size_t i = 0; i < fields.size() && !is_hidden && can_select_by(table, fields); ++i)
     conditions.emplace_back(fields[i], values[i]);
@@ -77,7 +79,12 @@ result<std::vector<referring_rows>> referrers_of(client::connection& client,
   std::vector<referring_rows> referrers;
   const auto parent = std::ranges::find(tables, options.table, &api::table_summary::table);
   auto key = key_parts(options.key);
+  // For an unknown table or a key of the wrong length, the order itself fails with a better
+  // message.
   if (parent == tables.end() || parent->key.size() != key.size()) return referrers;
+  // `rows_with` may compare texts, and the user can have written a value in another form than
+  // the node does. So we take the key from the stored row. If we get no row, we know that it
+  // was deleted only if the account reads all rows.
   if (const auto row = client.find_row(options.table, key); row && *row)
     std::ranges::transform(parent->key, key.begin(),
                            [&](const std::string& field) { return (*row)->text(field); });
@@ -119,6 +126,8 @@ exit_code run_order(const erase_options& options, const invocation& args) {
   json::object arguments{
       {"table", table->table}, {"key", std::move(key)}, {"reason", options.reason}};
   if (options.only_deleted) arguments["expect"] = "absent";
+  // --anonymise without a value sends an empty list of fields, which stands for all personal
+  // ones.
   const auto fields = options.anonymise.value_or("").empty() ? std::vector<std::string>()
                                                              : key_parts(*options.anonymise);
   if (options.anonymise) arguments["fields"] = json::value_from(fields);

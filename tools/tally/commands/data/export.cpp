@@ -95,7 +95,8 @@ exit_code export_table(export_options& options, const std::string& full_name) {
     std::cerr << "times are in " << (csv ? zone() : "UTC; --format csv follows --zone") << '\n';
   const auto hidden = hidden_parts_of(client, *table);
   if (!hidden) return report(hidden.error());
-  // An empty cell would say that there is no value, and remove it when the file is stored.
+  // CSV leaves out the columns that the account may not read in every row. An empty cell would
+  // say that there is no value, and would remove the value when the file is stored.
   if (csv) std::erase_if(columns, [&](const auto& x) { return !hidden->is_always_visible(x); });
   if (!hidden->in_all_rows.empty())
     std::cerr << "left out, because you may not read them: " << joined(hidden->in_all_rows)
@@ -112,6 +113,7 @@ exit_code export_table(export_options& options, const std::string& full_name) {
     if (!file) return report(make_error(errc::storage, "cannot write " + path));
   }
   std::ostream& out = file.is_open() ? file : std::cout;
+  // CSV for a file or a pipe gets CRLF and a byte order mark. A terminal needs neither.
   const bool is_csv_file = csv && (file.is_open() || ::isatty(STDOUT_FILENO) != 1);
   const auto* line_end = is_csv_file ? "\r\n" : "\n";
   const auto unwritable = "cannot write " + (file.is_open() ? path : "to standard output");
@@ -121,7 +123,7 @@ exit_code export_table(export_options& options, const std::string& full_name) {
       out << (&each == columns.data() ? "" : ",") << each;
     out << line_end;
   }
-  export_marker marker(*past ? (*past)->declared : *table, columns, false);
+  export_marker marker(*past ? (*past)->declared : *table, columns, /*is_for_people=*/false);
   std::optional<value_map> unwritten; // the marker must know which row is the last
   const auto write_row = [&](bool is_last) {
     if (!unwritten) return;

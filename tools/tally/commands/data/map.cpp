@@ -37,7 +37,9 @@ result<std::vector<sampled_column>> read_sample(const row_source& source) {
 
 std::string toml_text(std::string_view text) { return json_quoted(text); }
 
-/// A column with few values, which could be names for the choices of the field.
+/// The unused column whose values could be other names for the choices of `field`. It must have
+/// about as many different values as there are choices, or fewer, and each must occur twice on
+/// average. Null if no column or more than one is like this.
 const sampled_column* translatable(const contracts::field& field, const mapping_guess& guess) {
   if (field.choices.empty()) return nullptr;
   const sampled_column* candidate = nullptr;

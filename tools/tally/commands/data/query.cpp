@@ -23,6 +23,7 @@ struct query_options {
   bool with_last_change = false, is_descending = false, is_by_key = false;
 };
 
+/// Asks one gateway, after checking the form of the table's name if the command has one.
 template <class Call>
 std::invoke_result_t<Call, client::connection&> ask(const query_options& options, Call call) {
   if (!options.table.empty()) TALLYMESH_CHECK(table_name::from_text(options.table));
@@ -55,7 +56,9 @@ void print_row(const json::value& row, std::vector<std::string> names) {
   print_table(std::cout, {{"field"}, {"value"}}, lines);
 }
 
-/// One side of a change. If the row existed before and after, only the fields that differ.
+/// One side of a change. If the row existed before and after, it has only the fields that
+/// differ. `side` must be a reference to `change.before` or `change.after`, because its address
+/// tells which one it is.
 std::string row_text(const auto& change, const api::row_or_null& side) {
   if (side.json.is_null()) return change.erased.value_or(false) ? "erased" : "-";
   const auto& other = &side == &change.before ? change.after : change.before;
@@ -100,6 +103,7 @@ result<api::row_page> list_rows(const query_options& options, const table_view& 
     if (options.is_descending) query.emplace_back("descending", "true");
     query.emplace_back("limit", std::min(options.limit - all.rows.size(), max_page_rows));
     query.emplace_back("after", all.next);
+    // All later pages are read at the height of the first one.
     query.emplace_back("at", all.height);
     TALLYMESH_TRY(auto answer, ask(options, [&](client::connection& client) {
                     return client.row_page(options.table, query);
@@ -169,6 +173,8 @@ void print_fields(const api::table_summary& table) {
     lines.push_back({name, type, std::ranges::count(table.key, name) == 0 ? "" : "key"});
     if (!table.labels) continue;
     lines.back().emplace_back("");
+    // A label with a path such as "address.city" is for a part of this field, and gets a line
+    // of its own below it.
     for (const auto& [path, label] : *table.labels)
       if (path == name)
         lines[first].back() = label_text(label);
@@ -335,6 +341,7 @@ command& add_query_command(command& program, std::string name, std::string descr
   auto& added = program.add(std::move(name), std::move(description), std::move(examples));
   options->where.declare(added, /*with_node=*/true);
   const auto action = [options, run](const invocation& args) { return run(*options, args); };
+  // Only `tally list` can also print CSV.
   if (run == list_selected_rows)
     added.on_listing(action);
   else

@@ -1,3 +1,5 @@
+// `tally sql`: reads statements from an argument, standard input or a prompt, and prints their
+// results. The queries themselves are run by tools/sql.
 #include "messages/base/ascii.hpp"
 #include "tools/cli/editor.hpp"
 #include "tools/sql/language/tokens.hpp"
@@ -59,8 +61,10 @@ public:
     if (pending_.empty() && trim(line).starts_with('.'))
       return run_command(trim(line, " \t\r;"));
     pending_.append(line) += '\n';
-    // A long statement is not split again for each of its lines. Only ";" can complete it, and
-    // only the "/" of "*/" can show that the pending text was just a comment.
+    // Splitting a long statement again for each of its lines would take quadratic time. So
+    // after its first line, we split only if the new line can change the result: ";" can
+    // complete the statement, and the "/" of "*/" can show that the pending text was just a
+    // comment.
     if (pending_.size() > line.size() + 1 && line.find_first_of(";/") == line.npos) return {};
     auto statements = split_statements(pending_);
     pending_ = std::move(statements.rest);
@@ -152,6 +156,8 @@ void run_prompt(session& statements) {
   while (!statements.has_quit()) {
     has_received_sigint = false;
     const auto line = editor.read(statements.is_in_statement() ? "...> " : "sql> ");
+    // No line comes after Ctrl-D, which ends the session, and after Ctrl-C, which only discards
+    // the unfinished statement.
     if (!line) {
       std::cout << std::endl;
       if (!has_received_sigint) return;

@@ -117,6 +117,8 @@ void print_refused(const load_summary& done, const store_options& options) {
                 << ":" << each.line << ": " << printable(each.why) << '\n';
       ++shown;
     }
+  // `refused` counts all rows of a refused transaction, but only the row that has caused the
+  // refusal is listed. So with transactions, a list that is not full already has all causes.
   if (done.refused > shown && (!options.has_transactions() || shown == refused_shown))
     std::cout << "  and " << grouped(done.refused - shown) << " more\n";
   if (std::ranges::count(done.first_refused, "retired", &client::refused_row::outcome) > 0)
@@ -245,7 +247,8 @@ public:
       : source(std::move(input)), client_(client), options_(options) {}
   row_feed(const row_feed&) = delete;
 
-  /// `is_file`: reads it once to find errors before anything is stored, and to count its rows.
+  /// `is_file`: the source can be read twice. We then read it once beforehand, to find errors
+  /// before anything is stored, and to count its rows.
   result<void> open(const table_name& target, bool is_call, bool is_file) {
     TALLYMESH_TRY(contract_, contract_in_force(client_, target.contract));
     declared = is_call ? nullptr : contract_.find_table(target.table);
@@ -264,7 +267,8 @@ public:
     return {};
   }
 
-  /// Refuses the row if an earlier one has its key.
+  /// Sets `key_hash`, and refuses the row if an earlier one has its key. With `repeats_rows`,
+  /// an exact repetition of the earlier row is allowed; `row_groups` then drops it.
   void note_key(input_row& row) {
     if (declared != nullptr) row.key_hash = key_hash_of(*declared, row);
     if (row.key_hash == 0) return;
@@ -285,7 +289,9 @@ public:
     return false;
   }
 
-  /// Without rows, the node cannot say that the header is something else.
+  /// For a source without rows. Normally the node refuses rows with unknown fields, which shows
+  /// the user that the wrong line was taken for the header. Without rows, such a file would
+  /// seem to be stored. So we check the names ourselves.
   result<void> check_header() const {
     for (const auto& each : reader->rules())
       if (find_field(source.fields, each.rule.field) == nullptr)
@@ -301,7 +307,8 @@ public:
   std::optional<row_reader> reader;
   std::uint64_t total = 0;    ///< 0: not known
   std::uint64_t left_out = 0; ///< unchanged rows that were not sent
-  bool repeats_rows = false;  ///< a head is in each of its lines
+  /// The heads and the lines are in one file, so each line repeats the fields of its head.
+  bool repeats_rows = false;
 
 private:
   struct first_use {
@@ -328,6 +335,7 @@ private:
   boost::unordered_flat_map<std::uint64_t, first_use> keys_; ///< by key_hash
 };
 
+/// Adds all rows of `feed` to the groups of their transactions, by the value of `field`.
 result<void> collect(row_feed& feed, bool are_lines, const std::string& field,
                      row_groups& into) {
   for (bool is_empty = true;; is_empty = false) {
@@ -348,7 +356,7 @@ result<void> collect(row_feed& feed, bool are_lines, const std::string& field,
   }
 }
 
-/// Small files are distributed over all nodes and connections too.
+/// `operations`: how many will be sent; 0 if that is not known.
 load_settings settings_for(const store_options& options, const row_feed& feed,
                            std::uint64_t operations, std::size_t gateways) {
   load_settings settings;
@@ -359,6 +367,9 @@ load_settings settings_for(const store_options& options, const row_feed& feed,
   if (!options.refused.empty()) settings.refused_kept = SIZE_MAX;
   settings.window = options.window;
   settings.give_up_after = std::chrono::seconds(options.timeout_s);
+  // A small file would fit into one request, and so use only one connection to one node. We
+  // make the requests small enough that each gateway gets two, which is the number that the
+  // loader sends at once in the beginning.
   settings.request_rows =
       operations == 0
           ? options.request_rows
@@ -378,12 +389,15 @@ result<load_summary> send_rows(const store_options& options, const table_name& t
   for (std::uint64_t sent = 0;; ++number) {
     TALLYMESH_TRY(auto row, feed.reader->next());
     if (!row || number >= part.last) break;
+    // Rows before our --part are not sent, but we note their keys. Otherwise two parts could
+    // both store a row with the same key, and nobody would be told.
     if (number < part.first) {
       feed.note_key(*row);
       continue;
     }
     TALLYMESH_TRY(const bool is_needed, feed.prepare(*row));
     if (!is_needed) continue;
+    // The gateways take turns, each with the rows of one full request.
     const auto to = sent / settings.request_rows % gateways.size();
     ++sent;
     if (!sending.add(to, std::move(*row), draw)) break;
@@ -393,6 +407,9 @@ result<load_summary> send_rows(const store_options& options, const table_name& t
   return sending.finish(draw);
 }
 
+/// The source of --lines. It has options of its own only for the file, the sheet and the
+/// mapping. If it is the same file as that of the heads, it is read with all their other
+/// options.
 row_source source_of_lines(const store_options& options) {
   auto source = options.lines.file == options.source.file ? options.source : options.lines;
   source.encoding = options.source.encoding;
@@ -440,6 +457,8 @@ result<load_summary> send_transactions(const store_options& options, const table
 }
 
 result<store_result> store(const store_options& options) {
+  // A query and standard input can be read only once. `name()` differs from `file` only for a
+  // query.
   const bool is_file =
       options.source.name() == options.source.file && options.source.file != "-";
   TALLYMESH_CHECK(check_options(options, is_file));
@@ -524,6 +543,7 @@ exit_code run_delete(const delete_options& options, const invocation& args) {
     if (!args.json()) {
       auto why = receipt->description;
       if (receipt->result == "conflict") why += " (" + receipt->detail + ")";
+      // A refused transaction names its step, from 1. There is one step for each key.
       if (receipt->step > 0u && receipt->step <= options.keys.size())
         why = options.keys[*receipt->step - 1] + ": " + why;
       std::cout << printable(options.table + " "
@@ -547,7 +567,8 @@ struct rekey_options {
   std::vector<std::string> fields;
 };
 
-/// A ciphertext opens only under its key, so the encrypted values are stored again.
+/// Builds the operation that moves a row. A ciphertext is bound to the key of its row, so the
+/// encrypted values must be read and stored again under the new key.
 result<client::operation> rekey_operation(client::connection& client,
                                           const rekey_options& options) {
   TALLYMESH_TRY(const auto name, table_name::from_text(options.table));
@@ -558,6 +579,7 @@ result<client::operation> rekey_operation(client::connection& client,
   const auto* table = contract.find_table(name.table);
   if (table == nullptr || key.size() != table->key.size()) // the node says what is wrong
     return client::operation::rekey(name, key, row);
+  // `emplace` keeps what the user has assigned, so the other parts of the key stay as they are.
   for (std::size_t i = 0; i < key.size(); ++i)
     row.emplace(table->fields[table->key[i]].name, key[i]);
   if (table->encrypted.empty()) return client::operation::rekey(name, key, row);
@@ -570,6 +592,8 @@ result<client::operation> rekey_operation(client::connection& client,
       return make_error(errc::forbidden, field
                                              + " must be encrypted for the new key, and this "
                                                "node cannot read it; use a node that can");
+    // Someone can change the value between our read and the move. The condition keeps us from
+    // overwriting that change with the old value.
     row[field] = expected[field] = *old;
   }
   const auto moved = client::operation::rekey(name, key, row);
@@ -583,6 +607,8 @@ exit_code run_rekey(const rekey_options& options, const invocation& args) {
   const auto moved = rekey_operation(client, options);
   const auto receipt = moved ? perform(client, *moved) : moved.error();
   if (!receipt) return report(receipt.error());
+  // The detail of a conflict is the name of the field whose condition has failed, or the name
+  // of the table if the new key is taken.
   const auto why = receipt->result == "conflict"
                            && receipt->detail == moved->arguments.at("table").as_string()
                        ? "another row has the new key"

@@ -100,6 +100,8 @@ json::object answers_of(const xml::exchange& exchange, const std::string& fault)
     return out;
   }
   out["done"] = answer_text(exchange, configs::answer_code::done, "done");
+  // As an example of a refusal, we take a reason for which the mapping has a code of its own,
+  // if there is one.
   std::string reason = "forbidden";
   for (const auto& [name, code] : exchange.transaction()->codes)
     if (name != "done" && name != "*") reason = name;

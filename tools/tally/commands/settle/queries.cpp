@@ -93,6 +93,7 @@ result<std::vector<json::value>> book_reader::statements(const std::string& peri
                                                          const std::string& one,
                                                          const std::string& other) {
   std::vector<json::value> all;
+  // The key of a statement has the two parties in alphabetical order.
   for (const auto& each : decimals_) {
     TALLYMESH_TRY(auto found, find_fields(client, "settlement.statements",
                                           {period, each.first, std::min(one, other),
@@ -159,6 +160,7 @@ exit_code run_balances(const settle_options& options, const invocation& args) {
     const auto units = units_at(each, "balance");
     const auto currency = text_at(each, "currency");
     const auto limit = text_at(each, "limit", book.default_limit(currency));
+    // A debt is a negative balance, so this sum is the credit that the party has left.
     const auto left = units
                       + decimal::from_text(limit, settlement_scale)
                             .value_or(decimal{0, settlement_scale})

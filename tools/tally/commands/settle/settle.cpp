@@ -84,7 +84,8 @@ exit_code run_action(const settle_options& options, const char* action,
     arguments["currency"] = *currency;
   }
   fill_arguments(options, arguments);
-  // The gateway checks that numbers are valid.
+  // An option that was not given is an empty text here, but the action expects such a parameter
+  // to be missing. Amounts and numbers are sent as texts; the gateway checks them.
   for (const auto* optional : {"currency", "reference", "table", "key", "corrects"})
     if (const auto* found = arguments.if_contains(optional);
         found != nullptr && found->is_string() && found->get_string().empty())

@@ -10,6 +10,7 @@ namespace tallymesh::tally {
 
 struct settle_options {
   gateway_options where;
+  /// `first`, `second` and `third` take the arguments whose meaning depends on the command.
   std::string currency, period, first, second, third;
   std::string reference, table, key, corrects, revision;
   std::uint64_t decimals = 2;
