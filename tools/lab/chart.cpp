@@ -30,6 +30,7 @@ std::vector<double> round_ticks(const std::vector<double>& values) {
   for (int power = -6; power < 12; ++power)
     for (const int digit : {1, 2, 5}) {
       const auto tick = digit * std::pow(10, power);
+      // The axis begins with the last tick that is not above the lowest value.
       if (tick <= lowest) ticks.clear();
       ticks.push_back(tick);
       if (tick > 1.3 * highest) return ticks; // with room for notes
@@ -56,6 +57,7 @@ void draw_line(std::ostream& out, const chart::line& line, const axis& x_axis,
   constexpr const char* colours[] = {"#0072b2", "#d55e00", "#009e73",
                                      "#cc79a7", "#e69f00", "#555"};
   const auto colour = colours[line.colour % std::size(colours)];
+  // One path draws the sample of the line in the legend, and then the line itself.
   out << "<path fill='none' stroke-width='2' stroke='" << colour
       << (line.dashed ? "' stroke-dasharray='5 4" : "") << "' d='M" << x_axis.to + 40 << ' '
       << legend_y << "h24M";
@@ -65,6 +67,7 @@ void draw_line(std::ostream& out, const chart::line& line, const axis& x_axis,
   for (const auto& [a, b] : line.points)
     out << "<circle r='3.5' cx='" << x_axis.at(a) << "' cy='" << y_axis.at(b) << "' stroke='"
         << colour << "' fill='" << (line.dashed ? "white" : colour) << "'/>\n";
+  // The first note begins at its point. Centred, it could run into the labels of the y axis.
   for (std::size_t i = 0; i < line.notes.size(); ++i)
     draw_text(out, x_axis.at(line.points[i].first), y_axis.at(line.points[i].second) - 8,
               line.notes[i], i == 0 ? "" : "text-anchor='middle'");

@@ -26,6 +26,7 @@ struct faults_options {
 result<faults::script> read_script(const std::string& file) {
   std::ifstream in(file, std::ios::binary);
   if (!in) return make_error(errc::not_found, file + ": cannot be read");
+  // One byte more than the limit, so that the parser notices a script that is too long.
   std::string text(faults::script_limits::script_bytes + 1, '\0');
   in.read(text.data(), static_cast<std::streamsize>(text.size()));
   text.resize(static_cast<std::size_t>(in.gcount()));
@@ -121,7 +122,8 @@ exit_code run_in_simulation(const invocation& args, const faults_options& parame
     const auto why =
         script.file
         + ": the simulator has no contracts and no hosted parties; run it with --real";
-    // A folder can have scripts of both kinds.
+    // A folder can have scripts of both kinds, so this one is skipped. It is an error only if
+    // the user has named this very file.
     if (std::ranges::count(parameters.files, script.file) > 0)
       return report(make_error(errc::unsupported, why));
     std::cerr << "skipped " << printable(why) << '\n';
@@ -287,6 +289,7 @@ void add_faults(command& program) {
   explain.on_run([parameters](const invocation&) {
     return for_each(*parameters, [](const faults::script& script) {
       std::cout << printable(script.file) << ": ";
+      // `printable` would replace the line breaks too, so it gets one line at a time.
       std::string line;
       for (const auto each : faults::explain(script))
         if (each == '\n')

@@ -63,6 +63,7 @@ std::optional<faults::line_quality> network_case::line_between(std::size_t from,
   std::size_t cut_links = 0; // the first is between nodes 0 and 1, the second between 2 and 3
   if (fault == cut_link) cut_links = 1;
   if (fault == two_cut_links) cut_links = 2;
+  // The division maps the nodes 0 and 1 to the pair 0, and 2 and 3 to the pair 1.
   if (from / 2 == to / 2 && from / 2 < cut_links) return std::nullopt;
   if (fault == dead_voter && higher == last) return std::nullopt;
   if (fault == far_voter && higher == last) return delayed_line(far_voter_delay_ms);

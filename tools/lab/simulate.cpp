@@ -74,6 +74,8 @@ exit_code simulate_many(const invocation& args, const simulate_options& paramete
   campaign.progress = [&](std::uint64_t done) { shown.update(done); };
   const auto all = simulation::run(campaign);
   shown.finish();
+  // With epochs, we also print how often each fault and situation occurred. That shows whether
+  // the seeds reach the rare cases of a handover.
   if ((campaign.base.strategies & simulation::strategy::epochs) && !args.json()) {
     for (std::size_t i = 0; i < simulation::fault_count; ++i)
       std::cout << to_string(static_cast<simulation::fault>(i)) << ' '

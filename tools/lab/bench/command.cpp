@@ -45,6 +45,7 @@ figures median_of(const std::vector<figures>& runs) {
   figures out;
   for (auto& [name, values] : all) {
     std::ranges::sort(values);
+    // With an odd number of runs, both indexes are the same.
     out[name] = (values[values.size() / 2] + values[(values.size() - 1) / 2]) / 2;
   }
   return out;
@@ -60,6 +61,7 @@ comparison compare(const options& parameters, const workload& workload, const st
   if (workload.kind == request_kind::upload) out.systems.push_back({unobserved_mesh});
   for (std::uint64_t run = 1; run <= parameters.runs; ++run)
     for (auto& each : out.systems) {
+      // "max" gives 0, which stands for a closed loop.
       const auto per_s =
           std::atof(rate.c_str()) * (rate.ends_with('%') ? saturated.at(each.system) / 100 : 1);
       each.runs.push_back(measure(each.system, workload, parameters, per_s));
@@ -91,6 +93,8 @@ comparison compare_sync(const options& parameters) {
     auto [ours, theirs] =
         is_debezium ? measure_against_debezium(parameters, parameters.sync)
                     : measure_sync(parameters, parameters.sync, /*has_baseline=*/true);
+    // For comparison with the first load, `bulk` stores as many rows directly into an empty
+    // table.
     settings load = parameters;
     load.operations = parameters.table_rows > 0 ? parameters.table_rows : sync_rows;
     load.table_rows = 0;
@@ -197,6 +201,8 @@ void add_json(json::array& out, const comparison& results) {
   }
 }
 
+/// Each system has two lines in its colour: p50, and p99 dashed. Each rate adds a point to
+/// both.
 void add_points(chart& to, const comparison& results) {
   if (!results.systems[0].median.contains("p50_ms")) return;
   to.lines.resize(2 * results.systems.size());
@@ -381,6 +387,7 @@ std::vector<chart> charts_of(const std::vector<figures>& years) {
     for (std::size_t i = 0; i < years.size(); ++i) {
       if (!years[i].contains(figure)) continue;
       line.points.emplace_back(i + 1, years[i].at(figure));
+      // Only the first line of a chart shows its values.
       if (to.lines.empty()) line.notes.push_back(rounded(years[i].at(figure)));
     }
     to.lines.push_back(std::move(line));
@@ -498,6 +505,8 @@ exit_code run(options parameters, const invocation& args) {
   for (const auto& system : split(parameters.against))
     if (is_mesh(system)) require_optimised(system);
   if (std::ranges::count(parameters.workloads, "large") > 0) return run_large(parameters, args);
+  // Each client has a socket, and thousands of them exceed the usual limit. The nodes inherit
+  // the new one.
   if (rlimit files{}; ::getrlimit(RLIMIT_NOFILE, &files) == 0) {
     files.rlim_cur = files.rlim_max;
     ::setrlimit(RLIMIT_NOFILE, &files);

@@ -13,6 +13,7 @@ static bool is_listening(std::uint16_t port) {
          != std::string::npos;
 }
 
+/// The address from `start_server` ends with "port=" and the number.
 static std::string port_in(const std::string& address) {
   return address.substr(address.rfind('=') + 1);
 }
@@ -48,7 +49,8 @@ debezium_pipeline::debezium_pipeline(const fs::path& home)
   wait_until("the broker", [&] { return is_listening(port_); });
 }
 
-/// Only the intervals of polling differ from the defaults, which would add up to half a second.
+/// Only the intervals of polling differ from the defaults. The default ones would add up to
+/// half a second to the latency.
 void debezium_pipeline::connect(const std::string& source, const std::string& target,
                                 const std::string& table) {
   std::ofstream(worker / "worker.properties")

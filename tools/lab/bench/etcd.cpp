@@ -10,7 +10,8 @@ namespace tallymesh::tally::bench {
 
 namespace {
 
-/// Appends a length-delimited protobuf field.
+/// Appends a length-delimited protobuf field: the number with the wire type 2, the length as a
+/// varint, and the content. The number must be below 16, so that it fits into one byte.
 void append_field(std::string& out, int number, std::string_view content) {
   out += static_cast<char>(number << 3 | 2);
   auto size = content.size();
@@ -74,6 +75,7 @@ public:
     nghttp2_session_client_new(&session_, callbacks, this);
     nghttp2_session_callbacks_del(callbacks);
     nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, nullptr, 0);
+    // The window of the whole connection is only 64 KiB by default, and all clients share it.
     nghttp2_session_set_local_window_size(session_, NGHTTP2_FLAG_NONE, 0, 1 << 30);
     return {socket_};
   }
@@ -117,6 +119,7 @@ public:
         < 0)
       fail("etcd: invalid HTTP/2");
     for (const auto* each : closed_) {
+      // A read of a missing key succeeds too, so we look for a field of the row.
       if (!each->ok || (reads_ && each->response.find("\"caller\"") == std::string::npos))
         fail("etcd: a request failed: " + each->response);
       finished.push_back(each - calls_.data());

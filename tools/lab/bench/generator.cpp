@@ -25,8 +25,11 @@ generator::~generator() { ::close(epoll_); }
 
 void generator::receive(double limit_s, std::vector<std::size_t>& finished) {
   epoll_event ready[256];
+  // The wait is short, so that the caller can still notice its own timeouts.
   const timespec limit{0, static_cast<long>(std::clamp(limit_s, 0.0, 0.1) * 1e9)};
   int count = ::epoll_pwait2(epoll_, ready, std::size(ready), &limit, nullptr);
+  // The fallback uses `ppoll` for the wait, because `epoll_wait` takes only whole milliseconds,
+  // which is too coarse for an open loop.
   if (count < 0 && errno != EINTR) { // before Linux 5.11
     pollfd any{epoll_, POLLIN, 0};
     ::ppoll(&any, 1, &limit, nullptr);
@@ -58,6 +61,7 @@ load_result generator::run(const std::string& title, record_range records, doubl
       record_range next{records.first + out.operations,
                         std::min(shape_.request_rows, records.count - out.operations),
                         records.among};
+      // A read asks for one existing row. The number of the request only selects it.
       if (shape_.kind == request_kind::read) next = {scramble(next.first) % records.among, 1};
       began_s[idle.front()] = due_s();
       target_.send(idle.front(), next);
@@ -66,6 +70,8 @@ load_result generator::run(const std::string& title, record_range records, doubl
     target_.flush();
     if (has_more()) while_loaded();
     finished.clear();
+    // If a client is free, we must wake up when the next request is due. Otherwise only a
+    // response lets us go on.
     receive(!idle.empty() && has_more() ? due_s() - now_s() : INFINITY, finished);
     const auto time_s = now_s();
     if (time_s - last_response_s > 60) fail(title + ": no response for 60 s");

@@ -37,6 +37,7 @@ void add_process(usage& sum, const fs::path& process) {
   std::error_code ended;
   for (const auto& thread : fs::directory_iterator(process / "task", ended)) {
     const auto name = read_text(thread.path() / "comm");
+    // `schedstat` begins with the nanoseconds for which the thread has run.
     sum.cpu_s[name.substr(0, name.find('\n'))] +=
         number_after(read_text(thread.path() / "schedstat"), "") / 1e9;
   }
@@ -154,6 +155,7 @@ workspace::workspace(int stop_signal, bool unprivileged)
 }
 
 workspace::~workspace() {
+  // A measurement has failed. The log may say why, and is about to be deleted.
   if (std::uncaught_exceptions() > 0 && !interrupted)
     std::cerr << last_lines(directory_ / "log", 10) << '\n';
   while (!children_.empty())
@@ -169,6 +171,8 @@ pid_t workspace::fork(const std::function<void()>& body) {
   try {
     if (as_nobody_)
       check_call(!::setgroups(0, nullptr) && !::setgid(nobody) && !::setuid(nobody), "setuid");
+    // The child must not outlive the benchmark. This comes after `setuid`, which would clear
+    // the setting.
     ::prctl(PR_SET_PDEATHSIG, stop_signal_);
     fs::current_path(directory_);
     const int log = ::open("log", O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
@@ -186,6 +190,8 @@ pid_t workspace::start(std::vector<std::string> arguments,
   return fork([&] {
     ::setenv("LD_PRELOAD", (directory_ / sync_counter).c_str(), 1);
     ::setenv("TALLYMESH_SYNC_COUNTER", (directory_ / "syncs").c_str(), 1);
+    // A program that was built with AddressSanitizer would refuse to start, because our library
+    // is loaded before its runtime.
     ::setenv("ASAN_OPTIONS", "verify_asan_link_order=0", 0);
     for (const auto& [name, value] : variables)
       ::setenv(name.c_str(), value.c_str(), 1);
@@ -231,6 +237,7 @@ usage workspace::used() const {
     const auto is_child = [&](const char* label) {
       return std::ranges::count(children_, number_after(status, label)) > 0;
     };
+    // Our children count, and theirs too, such as the backends of PostgreSQL.
     if (!is_child("\nPid:") && !is_child("\nPPid:")) continue;
     add_process(sum, process.path());
     sum.written_bytes += number_after(read_text(process.path() / "io"), "\nwchar:");
@@ -242,6 +249,7 @@ usage workspace::used() const {
     if (struct stat found;
         file.path() != directory_ / "log" && ::lstat(file.path().c_str(), &found) == 0)
       sum.disk_bytes += 512.0 * found.st_blocks;
+  // sync_counter.cpp keeps its counter in this file, as one binary number.
   std::uint64_t syncs = 0;
   read_text(directory_ / "syncs").copy(reinterpret_cast<char*>(&syncs), sizeof syncs);
   sum.syncs = syncs;

@@ -74,6 +74,8 @@ public:
   workspace(const workspace&) = delete;
 
   fs::path operator/(const std::string& name) const { return directory_ / name; }
+  /// Runs `body` in a child whose directory is the workspace, and whose output goes to the file
+  /// "log" there. If `body` returns, the child has failed.
   pid_t fork(const std::function<void()>& body);
   pid_t start(std::vector<std::string> arguments, const environment_variables& variables = {});
   /// Waits until the program has succeeded.

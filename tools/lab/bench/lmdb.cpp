@@ -47,6 +47,7 @@ void store_records(MDB_txn* tx, record_range records) {
 
 /// Answers each request with one byte.
 void serve_lmdb(int socket, const fs::path& file) {
+  // The report lists CPU time by the name of the thread.
   ::prctl(PR_SET_NAME, "lmdb");
   MDB_env* env = nullptr;
   check_lmdb(mdb_env_create(&env));
@@ -93,6 +94,8 @@ public:
 
   void receive(std::size_t index, std::vector<std::size_t>& finished) override {
     answered_[index] += read_some(sockets_[index]).size();
+    // Each process answers in the order of the requests. A request has ended when the slowest
+    // process has answered it.
     for (; finished_ < std::ranges::min(answered_); ++finished_) {
       finished.push_back(waiting_.front().first);
       rows_ += waiting_.front().second;

@@ -58,6 +58,7 @@ pg_connection connect_postgres(const std::string& address) {
 
 namespace {
 
+/// A row has six columns, so each sixth parameter begins a new one.
 std::string insert_statement(std::uint64_t rows) {
   std::string text = "INSERT INTO calls VALUES ($1";
   for (std::uint64_t i = 1; i < 6 * rows; ++i)
@@ -114,6 +115,7 @@ public:
     for (const auto& record : records_)
       values_.insert(values_.end(), {record.id, record.province, record.caller, record.callee,
                                      record.seconds, record.place});
+    // A read has only the key as a parameter, which is the first value.
     const int count = shape_.kind == request_kind::read ? 1 : static_cast<int>(values_.size());
     auto* to = connections_[client].get();
     expected_[client] = records.count;
@@ -130,6 +132,7 @@ public:
     auto* connection = connections_[client].get();
     if (!PQconsumeInput(connection)) fail(PQerrorMessage(connection));
     while (!PQisBusy(connection)) {
+      // libpq ends the results of a statement with null. Only then can the client send again.
       auto* next = PQgetResult(connection);
       if (next == nullptr) return finished.push_back(client);
       if (std::stoull(PQcmdTuples(checked(next).get())) != expected_[client])
@@ -156,6 +159,7 @@ private:
     return std::stoull(PQgetvalue(found.get(), 0, 0));
   }
 
+  // SIGQUIT makes the server end its backends and stop at once, without a checkpoint.
   workspace space_{SIGQUIT, /*unprivileged=*/true}; // PostgreSQL refuses to run as root
   std::vector<std::string> addresses_;
   traffic shape_;

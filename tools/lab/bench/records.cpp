@@ -11,6 +11,7 @@ namespace tallymesh::tally::bench {
 
 namespace {
 
+/// Fills the field with leading zeros, and leaves its last character, the null, alone.
 void write_digits(std::span<char> field, std::uint64_t number) {
   for (auto i = field.size() - 1; i-- > 0; number /= 10)
     field[i] = static_cast<char>('0' + number % 10);
@@ -40,6 +41,8 @@ record::record(std::uint64_t number, std::uint64_t among) {
     state = scramble(state);
     return state % limit;
   };
+  // The first nine digits give the place of the key: the record's own number, or with `among`
+  // that of a random earlier record. The last nine make the key unique.
   write_digits(id, (among == 0 ? number : below(among)) * billion + number);
   write_digits(province, 11 + below(31));
   write_digits(caller, 13 * billion + below(7 * billion));
@@ -71,6 +74,7 @@ void record::append_values(std::string& out) const {
 void append_operation_id(std::string& out, std::uint64_t number, bool is_random) {
   const std::uint64_t ms = wall_clock_ms();
   const auto unique = scramble(~number);
+  // 48 bits of time and 16 random ones. The second half alone makes the id unique.
   append_hex(out, is_random ? scramble(unique) : ms << 16 | scramble(unique) >> 48);
   append_hex(out, unique);
 }

@@ -80,6 +80,8 @@ public:
     written_ += rows;
   }
 
+  /// The number of the last row that the target has. Keys are padded with zeros, so the highest
+  /// key is the highest number.
   std::uint64_t arrived() const {
     check_interrupt();
     return std::strtoull(target_("select max(id) from " + table_).c_str(), nullptr, 10);
@@ -117,7 +119,9 @@ public:
     constexpr std::uint64_t max_backlog = 10'000;
     const auto first = written_;
     const auto start = now_s();
-    // The query passes all rows that are not committed yet, so it runs only when needed.
+    // To find the highest key, `arrived` must step over all rows that the target has not
+    // committed yet. That would slow the measurement, so we ask only when the backlog may be
+    // full.
     for (auto seen = first; now_s() < start + seconds;) {
       if (written_ - seen >= max_backlog)
         wait_until("the rows of " + table_, [&] {
@@ -151,7 +155,9 @@ public:
     constexpr std::uint64_t per_transaction = 100;
     const auto count =
         std::min<std::uint64_t>(rows / 2, 50'000) / per_transaction * per_transaction;
-    // `statement` has the numbers of its rows in `numbers`.
+    // `statement` finds the numbers of its rows in the table `numbers`. Multiplying by a large
+    // prime scatters them, and gives no number twice. One more row at the end of the table
+    // marks the end of the backlog, because `arrived` sees only such rows.
     const auto rows_per_s = [&](const std::string& statement, std::uint64_t changes,
                                 std::uint64_t extra_rows_afterwards) {
       backlog([&] {
@@ -168,8 +174,12 @@ public:
           "the backlog of " + table_, [&] { return arrived() == written_; }, long_wait_s);
       return changes / (now_s() - start);
     };
+    // A new key is that of row i, with a character from "!" to "*" instead of the last digit.
+    // These sort before the digits, so the key lies between existing ones and is never the
+    // highest.
     const std::string of_new_rows = "lpad((i / 10)::text, 17, '0') || chr(33 + (i % 10)::int)";
-    // Fewer rows come and go, because earlier releases delete slowly.
+    // Inserts and deletes get only half as many rows as updates, because earlier releases, with
+    // which this benchmark can be compared, delete slowly.
     const auto new_rows = count / 2 / per_transaction * per_transaction;
     out["scattered_inserts_per_s"] =
         rows_per_s("insert into " + table_ + " select " + of_new_rows + ", " + other_call_values
@@ -253,6 +263,8 @@ double server_cpu_s(PGconn* server) {
       first_value(server, "select split_part(pg_read_file('postmaster.pid'), E'\\n', 1)");
   std::ifstream children("/proc/" + parent + "/task/" + parent + "/children");
   double ticks = 0;
+  // First the postmaster, whose cutime and cstime cover the children that have ended, and then
+  // its running children.
   for (std::string pid = parent; !pid.empty(); pid.clear(), children >> pid) {
     std::ifstream fields("/proc/" + pid + "/stat");
     std::string field;
@@ -271,6 +283,8 @@ public:
     for (const auto& server : servers) {
       first_value(connect_postgres(server).get(), "create database " + name);
       const auto& address = addresses.emplace_back(server + " dbname=" + name);
+      // Both sides get tables and primary keys (d, t, p). Only the first gets rows and a vacuum
+      // (g, v).
       space.run({program(), "-i", "-I", sessions_.empty() ? "dtgvp" : "dtp", address});
       first_value(sessions_.emplace_back(connect_postgres(address)).get(),
                   "delete from pgbench_accounts where aid > " + std::to_string(accounts));
@@ -365,7 +379,8 @@ pid_t start_sync(const settings& parameters, mesh_database& mesh, workspace& spa
                                mesh.directory(), "--node", "n" + std::to_string(node)});
   space.run(words);
   auto file = read_text(space / "sync.toml");
-  const auto setting = file.find("max_deletes = "); // would pause the scattered deletes
+  // The default limit for deletes would pause the sync at the scattered deletes.
+  const auto setting = file.find("max_deletes = ");
   file.replace(setting, file.find('\n', setting) - setting, "max_deletes = 1000000");
   std::ofstream(space / "sync.toml") << file;
   return space.start({tally, "sync", "run", "sync.toml"});
@@ -501,6 +516,8 @@ std::pair<figures, figures> measure_sync(const settings& parameters,
       [&] {
         std::this_thread::sleep_for(std::chrono::milliseconds(10)); // polling interval
         if (has_own_table) return synced.arrived() == rows;
+        // A mirror gets its index after its rows. So it is loaded when it has two indexes,
+        // including that of the key.
         return first_value(
                    target.get(),
                    "select count(*) from pg_index where indrelid = to_regclass('through_mesh')")
@@ -510,6 +527,7 @@ std::pair<figures, figures> measure_sync(const settings& parameters,
   ours["load_s"] = now_s() - start;
   ours["load_memory_mib"] = mirroring.used().peak_memory_bytes / (1 << 20);
   first_value(target.get(), "vacuum analyze");
+  // Builds a backlog: the receiver is frozen until all changes are on the chain.
   const auto without_receiver = [&](const std::function<void()>& write) {
     ::kill(mirror, SIGSTOP);
     write();
@@ -527,6 +545,7 @@ std::pair<figures, figures> measure_sync(const settings& parameters,
   synced.measure_scattered(rows, without_receiver, ours);
   synced.measure_large_update(rows, ours);
   synced.measure(parameters, ours);
+  // The inserts are measured while nothing reads them, but with the capture still installed.
   capturing.stop(sender);
   synced.measure_insert(ours);
   capturing.run({tally, "sync", "remove", "sync.toml", "--force"});
@@ -539,7 +558,8 @@ std::pair<figures, figures> measure_sync(const settings& parameters,
   start = now_s();
   first_value(target.get(),
               "create subscription calls connection '" + from + "' publication calls");
-  // A query of the table would read all rows that are not committed yet.
+  // We ask for the state of the subscription. A query of the table would step over all rows
+  // that are not committed yet.
   const auto wait_for_state = [&](const std::string& states) {
     const auto query = "select 1 from pg_subscription_rel where srsubstate in " + states;
     wait_until(
@@ -553,7 +573,8 @@ std::pair<figures, figures> measure_sync(const settings& parameters,
   replicated.wait_for_all();
   for (auto* server : {source.get(), target.get()})
     first_value(server, "vacuum analyze replicated");
-  // To disable the subscription would add the start of its worker.
+  // Builds a backlog by locking the table at the target. If we disabled the subscription
+  // instead, the measured time would include the start of its worker.
   const auto behind_lock = [&](const std::function<void()>& write) {
     first_value(target.get(), "begin; lock table replicated");
     write();

@@ -95,6 +95,7 @@ public:
         counts_messages_(has_orders_ || kind == request_kind::upload) {
     configure(count, kind);
     if (line) add_lines(*line);
+    // No node has a process yet, so this starts all of them.
     restart_killed();
     for (auto& each : nodes_)
       wait_until("the links of " + each.name, [&] {
@@ -124,6 +125,7 @@ public:
     shape_ = shape;
     orders_.assign(shape.clients, {});
     std::vector<int> sockets;
+    // `i` also counts the turns of the last node, which may be skipped.
     for (std::size_t i = 0; sockets.size() < shape.clients * sockets_per_client(); ++i) {
       const auto& to = node_of_socket(i);
       if (shape.avoids_last_node && &to == &nodes_.back()) continue;
@@ -134,6 +136,8 @@ public:
   }
 
   void send(std::size_t client, record_range records) override {
+    // With orders, a client has a connection to each of its three parties, and uses that of the
+    // party whose step is next.
     auto& to = connections_[has_orders_ ? client * order_parties
                                               + order_flow[orders_[client].step].party
                                         : client];
@@ -174,6 +178,7 @@ public:
     const auto ok =
         occurrences(text, shape_.kind == request_kind::read ? R"("row":{)" : R"("ok":true)");
     if (!text.starts_with("HTTP/1.1 200") || ok != link.expected)
+      // The message quotes the last line of the response, which has a line for each operation.
       fail(std::to_string(ok) + " of " + std::to_string(link.expected)
            + " operations succeeded: " + text.substr(text.rfind('\n', text.size() - 2) + 1));
     text.clear();
@@ -183,6 +188,7 @@ public:
   void wait_for_replicas() override {
     const auto height_of = [](node& target) {
       const auto status = target.http.status();
+      // A node that does not answer is behind every height.
       return status ? static_cast<std::int64_t>(status->executed_height) : -1;
     };
     std::int64_t highest = 0;
@@ -243,6 +249,7 @@ public:
           {{"table", "calls"},
            {"key", json::array{std::string(record(record_number).id)}},
            {"reason", "benchmark"}}});
+    // Each running node adds one attestation when it has erased the row.
     const auto running = std::ssize(nodes_) - std::ranges::count(nodes_, 0, &node::pid);
     wait_until(
         "the erasure",
@@ -280,8 +287,9 @@ public:
   void add_observers(std::size_t count) override {
     for (auto left = count; left > 0; --left) {
       const auto name = "n" + std::to_string(nodes_.size());
-      // The workspace must own the process. Until it runs, the command ends with the exit
-      // code 1.
+      // With --no-start, the command does not start the node, because the workspace must own
+      // the process. It then ends with the exit code 1, since the node does not run yet. So 1
+      // is what we expect.
       space_.run({"sh", "-c", R"("$@"; test $? -eq 1)", "sh", programs_ / "tally", "node",
                   "add", name, "--observer", "--tier", "level1", "--no-start", "--mesh",
                   directory()});
@@ -320,6 +328,7 @@ public:
   std::uint64_t import_rows(record_range records, double seconds) override {
     constexpr std::uint64_t chunk_rows = 1000;
     const auto end_s = now_s() + seconds;
+    // The default traffic has one client, at the first node.
     const int socket = connect({}).front();
     // Rows that wait in this buffer at the end make the import longer than `seconds`.
     constexpr int buffer_bytes = 256 * 1024;
@@ -346,6 +355,7 @@ public:
       return is_whole_response(response);
     };
     wait_until("the end of the import", has_response, long_wait_s);
+    // The summary of an import counts operations, and each set is one.
     if (!response.starts_with("HTTP/1.1 200") || number_after(response, R"("ok":)") != sets)
       fail("an import of " + std::to_string(sent)
            + " rows failed: " + response.substr(0, 1000));

@@ -120,6 +120,7 @@ figures observe(database& target, double nodes, const std::function<load_result(
               {"written_bytes", (after.written_bytes - before.written_bytes) / count / nodes},
               {"steal_percent", (after.steal_s - before.steal_s) * 100 / seconds},
               {"peak_memory_mib", after.peak_memory_bytes / (1 << 20)}};
+  // A counter that is still 0 is not measured for this system or workload.
   if (after.syncs > 0) out["syncs"] = (after.syncs - before.syncs) / count / nodes;
   if (after.messages > 0) {
     out["upload_bytes"] = (after.upload_bytes - before.upload_bytes) / count;
@@ -156,6 +157,8 @@ figures catch_up(mesh_database& mesh, const traffic& shape, record_range records
   generator(mesh, shape).run("storing without one node", records);
   if (erases) mesh.erase(records.first);
   mesh.wait_for_replicas();
+  // Only the restarted node works, so the costs are not divided. `observe` stops the clock when
+  // this node has caught up.
   return observe(mesh, 1, [&] {
     mesh.restart_killed();
     return load_result{records.count};
@@ -245,6 +248,7 @@ figures measure(const std::string& system, const workload& workload, const setti
   load.run("warming up", warm_up);
   target->wait_for_replicas();
 
+  // Only one node serves a read, so its costs are not divided among the nodes.
   const auto nodes = reads ? 1 : target->nodes();
   const auto work = [&] { return load.run(workload.name, records, seconds, rate); };
   figures out;

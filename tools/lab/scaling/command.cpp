@@ -34,6 +34,8 @@ const auto& busiest(const outcome& measured) {
 std::string percent(double share) { return grouped(std::lround(100 * share)) + " %"; }
 
 /// What limits the throughput: a resource that is busy most of the time, or else waiting.
+/// Requests wait either for room in their lane, before they are in a batch, or for the round
+/// trips of consensus afterwards.
 std::string bound_of(const outcome& measured) {
   const auto& [name, share] = busiest(measured);
 
@@ -120,6 +122,7 @@ std::vector<double> rates_in(const std::string& list) {
   for (std::string item; std::getline(items, item, ',');) {
     char* end = nullptr;
     const auto rate = rates.emplace_back(std::strtod(item.c_str(), &end));
+    // The range is negated as a whole, so that it also refuses "nan".
     if (*end != '\0' || !(rate >= 0.1 && rate <= 10'000))
       throw std::runtime_error(
           "--rate " + item + ": expected orders a second from 0.1 to 10000, such as 10,100");
@@ -135,6 +138,7 @@ exit_code run_orders(const options& parameters, const invocation& args) {
   progress bar("orders", rates.size());
   for (const auto rate : rates) {
     const auto steps_per_s = rate * order_flow::steps_per_order;
+    // At a low rate, the run gets longer, so that it has enough steps for percentiles.
     const auto seconds =
         std::max<double>(parameters.seconds, std::min(min_steps / steps_per_s, max_seconds));
     const auto measured = simulate_orders(parameters.size(), parameters, steps_per_s, seconds);
@@ -246,6 +250,7 @@ exit_code run(const options& parameters, const invocation& args) {
     }
     bar.finish();
     if (!args.json()) print(offered, results);
+    // The throughput of one client is only the inverse of its latency.
     if (offered.clients > 1) add_line(throughput, offered, results, &outcome::operations_per_s);
     add_line(latency, offered, results, &outcome::p50_ms);
   }

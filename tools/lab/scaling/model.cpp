@@ -32,6 +32,7 @@ struct resource {
 
   /// Returns when the work ends.
   double use(double now_us, double cost_us) {
+    // What the nodes do while they start is not measured.
     if (now_us >= start_us) busy_us += cost_us;
     free_us = std::max(free_us, now_us) + cost_us;
     return free_us;
@@ -86,6 +87,8 @@ public:
     const auto members = validator_set::make(domain_.chain, domain_.epoch, size.voters);
     const auto count = size.voters + size.observers;
     for (node_index i = 0; i < count; ++i) {
+      // All nodes share one model disk. Each new key replaces the one before, so it is added
+      // just before this node's machines are made. Otherwise the node would only observe.
       batches_.add_key(domain_.epoch, simulation::quick_vote_key(i, 0));
       const auto keys = charged(simulation::quick_credentials(i, size.voters, domain_));
       consensus::settings agreement{members, keys};
@@ -114,7 +117,8 @@ public:
     orders_.emplace(size_, costs_);
     start_nodes();
     at(start_us, [=, this] { submit_steps(1e6 / steps_per_s); });
-    // Also a short run has confirmations.
+    // The first confirmations come half an interval after the warm-up, or half-way through a
+    // shorter run. So every run includes their cost.
     const auto first_us = std::min(seconds * 1e6, order_flow::confirmation_interval_us) / 2;
     at(start_us + warm_up_us + first_us, [this] { confirm_deliveries(); });
     run_until([&] { return now_us_ >= start_us + warm_up_us; });
@@ -134,6 +138,7 @@ public:
     start_nodes();
     at(start_us, [&] { begin_fault(tested, delay_ms); });
     if (tested.load == network_load::steady) {
+      // The faulty voter is the last node, and gets no requests.
       entry_nodes_ -= tested.has_faulty_voter() ? 1 : 0;
       at(start_us, [this] { submit_steadily(); });
     } else {
@@ -141,6 +146,8 @@ public:
       submit_soon();
     }
     const auto settled_us = start_us + network_case::settle_s * 1e6;
+    // The measurement begins with the first request after the time to settle. It ends when the
+    // last request has its answer.
     run_until([&] { return !requests_.empty() && requests_.back().began_us >= settled_us; });
     const auto first = requests_.size() - 1;
     load_ends_us_ = now_us_ + seconds * 1e6;
@@ -202,13 +209,16 @@ private:
   void start(node& self, Actor& actor) {
     handle(self, actor, machines::started{});
     for (const auto& peer : nodes_)
+      // Observers have links only to voters.
       if (&peer != &self && (votes(self.index) || votes(peer.index)))
         handle(self, actor, machines::peer_up{peer.index, !votes(peer.index)});
   }
 
   bool votes(std::size_t index) const { return index < size_.voters; }
 
-  /// The machine runs at once, but with the time at which its thread would take the event.
+  /// The machine runs at once, but with the time at which its thread would take the event. Its
+  /// effects follow when the thread has paid for the event, and after a sync if it stores
+  /// anything. They never overtake the effects of an earlier event.
   template <class Actor>
   void handle(node& self, Actor& actor, typename Actor::event event) {
     const auto ms = static_cast<std::int64_t>(std::max(now_us_, actor.thread.free_us) / 1000);
@@ -259,12 +269,14 @@ private:
     const bool to_all = votes(self.index) && machines::concerns_observers(effect.message);
     const std::size_t count = to_all ? nodes_.size() : size_.voters;
     std::vector<node_index> recipients;
+    // Each sender begins with the node after itself, so that no node is always served last.
     for (std::size_t i = 1; i <= count; ++i)
       if (const auto to = (self.index + i) % count; to != self.index) recipients.push_back(to);
     transmit(self, effect.message, recipients);
   }
   void carry(node&, const mempool::persist& effect) { batches_.commit(effect.batches); }
   void carry(node&, const mempool::admitted& effect) {
+    // The ticket is the number of the request.
     unsealed_us_ += now_us_ - requests_[effect.ticket].began_us;
   }
   void carry(node& self, const mempool::serve_batches& effect) {
@@ -273,6 +285,8 @@ private:
 
   void carry(node& self, const consensus::serve_range& effect) {
     fetched_range answer;
+    // An answer must end with a block that has a finalization. `finalized` is its length up to
+    // the last such block, and the rest is cut off.
     std::size_t finalized = 0;
     for (auto i = effect.from - 1; i < self.ledger.size(); ++i) {
       if (finalized > 0 && answer.blocks.size() >= range_blocks) break;
@@ -292,6 +306,7 @@ private:
     std::vector<batch_ptr> added;
     for (const auto& tip : content.cut) {
       const auto found = batches_.read_batches({tip, final_cut_[tip.lane].seq}, SIZE_MAX);
+      // `read_batches` lists them from the tip downwards.
       added.insert(added.end(), found.batches.rbegin(), found.batches.rend());
     }
     final_cut_ = delivery.full_cut;
@@ -299,6 +314,8 @@ private:
     block_bytes_ += block_disk_bytes + added.size() * batch_disk_bytes
                     + delivery.block->body.size()
                     + (delivery.finalization ? encode(*delivery.finalization).size() : 0);
+    // If the last block left operations deferred, the time since then counts as a busy gas
+    // quota.
     if (!results_.empty() && results_.back().resume_after_ms)
       deferred_us_ += now_us_ - std::max(last_block_us_, counted_from_us_);
     last_block_us_ = now_us_;
@@ -351,6 +368,7 @@ private:
     const auto message =
         std::make_shared<const machines::received>(machines::received{sender.index, content});
     const auto frame_bytes = make_frame(content).size();
+    // One Mbit/s is one bit in a microsecond.
     const auto line_us = 8.0 * (frame_bytes + packet_header_bytes) / costs_.uplink_mbit;
     if (now_us_ >= start_us) messages_ += recipients.size();
     for (const auto index : recipients) {
@@ -391,6 +409,8 @@ private:
 
   void arrive(node& to, const message_ptr& message) {
     at(to.links.use(now_us_, costs_.message_us), [this, &to, message] {
+      // The line can have been cut while the message was under way. Cuts always affect both
+      // directions.
       if (to.lines[message->sender].is_cut) return;
       if (receiver_of_kind(message->message.index()) == peer_actor::mempool)
         handle(to, to.lanes, *message);
@@ -428,6 +448,7 @@ private:
     requests_.push_back({now_us_, load_.request_rows, entry, is_measured});
     mempool::operations_submitted all{number};
     for (std::uint64_t row = 0; row < load_.request_rows; ++row) {
+      // The id begins with the number of the request, which `confirm` reads back.
       const std::uint64_t id[] = {number, row};
       std::memcpy(copied.id.raw.data(), id, sizeof id);
       all.operations.push_back(copied);
@@ -468,6 +489,7 @@ private:
     counted_from_us_ = now_us_;
     confirmed_ = messages_ = blocks_ = 0;
     block_bytes_ = deferred_us_ = 0;
+    // Requests that were answered during the warm-up drop out of the percentiles.
     for (auto& each : requests_)
       each.latency_us = 0;
     for (auto& each : nodes_) {
@@ -506,6 +528,7 @@ private:
                                        {"mempool", node.lanes.thread},
                                        {"links", node.links},
                                        {"uplink", node.uplink}}) {
+        // `busy_us` includes work that is still queued at the end.
         const auto unfinished_us = std::clamp(used.free_us - now_us_, 0.0, used.busy_us);
         out.busy[name] = std::max(out.busy[name], (used.busy_us - unfinished_us) / took_us);
       }

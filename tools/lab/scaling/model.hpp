@@ -26,8 +26,8 @@ struct mesh_size {
   std::uint16_t voters = 4, observers = 0;
 };
 
-/// A closed loop that ends after `requests`. They go to the nodes in turn. Without `clients`,
-/// an answer causes no new request.
+/// A closed loop that ends after `requests`. They go to the nodes in turn. If `clients` is 0,
+/// an answer causes no new request, and something else must submit them.
 struct load {
   const char* name;
   std::uint64_t clients, request_rows, requests;

@@ -18,14 +18,19 @@ std::pair<node_index, operation> order_flow::next_step() {
   const auto one_of = [this](std::size_t first, std::size_t end) {
     return static_cast<node_index>(first + chance_.below(end - first));
   };
+  // At least two voters must remain for the other levels.
   const auto level1 = std::min<std::size_t>(size_.voters - 2, 10);
   const bool has_observers = size_.observers > 0;
+  // The three parties of an order: a node of level 1, a platform and a province.
   const node_index parties[] = {one_of(0, level1),
                                 has_observers ? one_of(size_.voters, mesh_.parties.size())
                                               : one_of(level1, level1 + 1),
                                 one_of(has_observers ? level1 : level1 + 1, size_.voters)};
+  // The steps are start, process, receive, answer and file. The model keeps no state of orders,
+  // and draws new parties for each step.
   constexpr std::size_t acting_party[steps_per_order] = {0, 1, 2, 2, 0};
   const auto step = steps_++ % steps_per_order;
+  // The first step is not delivered to the province.
   recipients_.insert(parties, parties + (step == 0 ? 2 : 3));
   operation next{.contract = "orders", .action = "process", .author = "erp"};
   put(next.arguments, "order", bytes(step_argument_bytes));
@@ -40,7 +45,8 @@ std::vector<std::pair<node_index, operation>> order_flow::take_confirmations() {
   return all;
 }
 
-/// The time of an operation follows from its gas.
+/// Charges an attempt to run an operation that needs `gas`. Its time follows from the gas that
+/// it uses. If the grant is smaller, the attempt costs time, but the operation is not executed.
 void order_flow::run(const account_id& author, const operation_id& id, std::uint64_t gas,
                      const quotas::grant& granted, block_result& result) {
   const auto used = std::min(gas, granted.gas);

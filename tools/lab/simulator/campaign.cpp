@@ -1,3 +1,6 @@
+// Runs the seeds of a `campaign` (simulation.hpp) on several threads, and adds up their
+// outcomes.
+
 #include "tools/lab/simulator/simulation.hpp"
 
 #include <atomic>

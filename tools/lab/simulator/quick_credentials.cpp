@@ -25,6 +25,7 @@ static std::uint64_t secret_of(node_index node, std::uint64_t number = 0) {
   return mix(0x7461'6C6C'79u + node + (number << 32));
 }
 
+/// A "public" key contains the secret, so a verifier simply computes the signature again.
 static std::uint64_t secret_of(const public_key& key) {
   std::uint64_t secret = 0;
   std::memcpy(&secret, key.raw.data(), sizeof secret);
@@ -39,6 +40,7 @@ public_key quick_vote_key(node_index node, std::uint32_t number) {
 }
 
 signature quick_link_signature(node_index node, bytes_view message) {
+  // The inverted secret makes the link key differ from the node's first vote key.
   return keyed_hash(~secret_of(node), message);
 }
 

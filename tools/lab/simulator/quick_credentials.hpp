@@ -6,6 +6,7 @@
 
 namespace tallymesh::simulation {
 
+/// Signs and verifies with the keys of genesis, of the voters 0 to `nodes` - 1.
 credentials quick_credentials(node_index self, std::uint16_t nodes,
                               const signing_domain& domain);
 

@@ -73,7 +73,8 @@ void aging_mesh::run_tally(std::vector<std::string> arguments) {
 
 void aging_mesh::wait_for(const std::string& description, const std::function<bool()>& done) {
   constexpr double limit_s = 3600;
-  // Questions cost the nodes time. The error of a measured time stays below 1 %.
+  // Questions cost the nodes time, so we ask less often the longer we wait. The pause is a
+  // hundredth of the time so far, so it adds at most 1 % to a measured time.
   const auto start_s = now_s();
   auto next_s = start_s;
   const auto ask_if_due = [&] {
@@ -105,7 +106,8 @@ double aging_mesh::replace_last_node() {
              && replaced.row_page("bench.calls", {{"limit", "1"}});
     });
   });
-  // These work only after the next status of the peers.
+  // Reads with `consistency=bounded` work only after the next status of the peers. We wait for
+  // them outside the measured time.
   wait_for("bounded reads", [&] {
     return replaced.row_page("bench.calls", {{"limit", "1"}, {"consistency", "bounded"}})
         .has_value();

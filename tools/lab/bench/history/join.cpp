@@ -32,6 +32,7 @@ void measure_join(const settings& parameters, bool awaits_history,
   aging_mesh mesh(parameters, {});
   std::int64_t day = 0; // stays below 7, so no checkpoint begins by itself
   const auto replace_node = [&] {
+    // The node needs a new vote key each time, and gets only one in an hour (S21.4).
     mesh.jump_to(++day);
     const auto seconds = mesh.replace_last_node();
     if (const auto found = mesh.database().count_rows(); found != rows)

@@ -81,7 +81,8 @@ public:
   }
 
 private:
-  /// The newest 65 blocks, `archive.live_days` and one segment together are less than this.
+  /// A block is archived at the latest after so many months. The newest 65 blocks,
+  /// `archive.live_days` and one segment together span less than that.
   static constexpr std::size_t max_live_months = 4;
 
   void run_month() {
@@ -116,10 +117,12 @@ private:
           node);
   }
 
-  /// In real time, the nodes would have a month for this.
+  /// Waits for retention, a checkpoint and the archivers. In real time, the nodes would have a
+  /// month for this work, but our clocks would jump again at once.
   void wait_for_maintenance(std::uint64_t first_height) {
     const std::uint64_t days = std::min(today_, days_per_year);
-    // The row that was erased last would have retired at the end of this year.
+    // At the end of each year, a row of the last day is erased. It is missing from the count
+    // during the next year, until its day retires at the end of that year.
     const bool lacks_row = today_ > days_per_year && today_ % days_per_year != 0;
     wait_for_rows("bench.calls", days * daily_rows_ - lacks_row);
     wait_for_rows("bench.invoices", days);
@@ -149,6 +152,8 @@ private:
     json::array rows;
     for (auto i = first_row; i < daily_rows_ && rows.size() < max_set_rows; ++i) {
       const record call(day * daily_rows_ + i);
+      // The unary plus turns an array of characters into a pointer, so that the text ends at
+      // its null.
       rows.push_back(json::array{date, +call.id, +call.province, +call.caller, +call.callee,
                                  std::atoi(call.seconds), +call.place});
     }

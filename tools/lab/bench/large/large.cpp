@@ -148,6 +148,7 @@ private:
     };
     for (std::uint64_t i = 0; i < count; ++i) {
       if (i % settings.request_rows == 0) show_progress();
+      // The rows of one request go to one node, and the nodes take turns.
       if (!loader.add(i / settings.request_rows % gateways_.size(), {i + 1, json_of(i)},
                       show_progress))
         break;
@@ -196,6 +197,7 @@ private:
     std::size_t votes = 0;
     follow(title, 100ms, [&]() -> std::optional<std::string> {
       auto proposal = value_of(read_proposal(clients_[0], id));
+      // The nodes approve one after the other, until the proposal has enough votes.
       for (; text_at(proposal, "state") == "voting";
            proposal = value_of(read_proposal(clients_[0], id))) {
         if (votes == clients_.size()) fail(title + ": the proposal " + state_text(proposal));
@@ -204,6 +206,7 @@ private:
       }
       if (text_at(proposal, "state") == "refused")
         fail(title + ": the proposal " + state_text(proposal));
+      // `emplace` keeps the time at which we first saw this state.
       if (text_at(proposal, "state") == "accepted")
         out.emplace("in_force_s", now_s() - start_s);
       if (const auto seconds = number_at(proposal, "estimated_seconds"))
@@ -271,6 +274,7 @@ private:
   void check_migrated_rows() {
     const auto count = std::min(sampled_rows, parameters_.rows / 10 + 1);
     for (std::uint64_t i = 0; i < count; ++i) {
+      // The samples are spread evenly from the first row to the last.
       const subscriber loaded(i * (parameters_.rows - 1) / (count - 1));
       const auto row = find(loaded.id);
       if (!row || row->text("phone") != country_code + loaded.phone

@@ -26,6 +26,8 @@ void steady_writes::stop() {
 void steady_writes::run_client(std::size_t client) {
   std::unique_lock lock(mutex_);
   for (;;) {
+    // Each free client reserves the next number, and sleeps until that write is due. `take`
+    // removes only writes that have ended, so the entry stays while we have no lock.
     const auto number = taken_ + writes_.size();
     writes_.emplace_back();
     const auto planned_s = start_s_ + number / per_s;
@@ -47,6 +49,7 @@ void steady_writes::run_client(std::size_t client) {
 }
 
 figures steady_writes::take() {
+  // One past the last write that was due by now, and at least one more than was taken.
   const auto end =
       std::max(taken_, static_cast<std::uint64_t>((now_s() - start_s_) * per_s)) + 1;
   std::vector<double> waits_s;

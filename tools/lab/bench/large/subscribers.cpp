@@ -21,6 +21,8 @@ std::string subscriber::to_json() const {
 
 subscriber_write::subscriber_write(std::uint64_t number, std::uint64_t rows)
     : is_insert(scramble(number) >> 63), row(rows + number) {
+  // Steady writes use only odd rows. The tasks update and erase even ones, so the two never
+  // meet. A new key is that of an odd row with a suffix, and so sorts right behind it.
   row.id = subscriber(scramble(~number) % (rows / 2) * 2 + 1).id;
   if (is_insert) row.id += "-" + std::to_string(number);
 }
@@ -31,6 +33,7 @@ std::set<std::string> keys_to_update(std::size_t client, std::size_t clients,
                                      std::uint64_t request, std::uint64_t rows) {
   std::set<std::string> keys;
   for (auto i = 1000 * request; i < 1000 * (request + 1); ++i)
+    // Counting only even rows, client c gets those whose position is c modulo `clients`.
     keys.insert(subscriber(2 * (scramble(i) % (rows / 2 / clients) * clients + client)).id);
   return keys;
 }

@@ -40,6 +40,7 @@ void adversary::reshuffle(member& attacker) {
   attacker.sides.assign(home_.all_nodes, false);
   for (node_index i = 0; i < home_.all_nodes; ++i) {
     if (chance_.chance(400)) attacker.victims.insert(i);
+    // Drawn also for a node without a twin. Skipping the draw would change recorded seeds.
     const bool half = chance_.chance(500);
     attacker.sides[i] = half || !does(attacker, strategy::twins);
   }
@@ -113,6 +114,8 @@ packet_ptr adversary::bend(node_index self, member& attacker, node_index to,
   if (const auto* proposed = std::get_if<proposal>(&content);
       proposed && does(attacker, strategy::epochs)) {
     const auto& honest = proposed->block->content;
+    // This function runs once for each recipient. The choice is kept, so that all get the same
+    // proposal.
     auto& replacement = attacker.replaced[honest.view];
     if (!replacement) {
       const bool miscloses =
@@ -123,6 +126,8 @@ packet_ptr adversary::bend(node_index self, member& attacker, node_index to,
   }
   if (const auto* reply = std::get_if<read_reply>(&content)) {
     home_.count(fault::lie);
+    // A reply names the view that the reader must wait for (S35). With 0, a reader that trusts
+    // it returns stale data. With the maximum, a reader that waits for it never ends.
     return make_packet(read_reply{reply->round, malice_.chance(800) ? 0 : UINT64_MAX});
   }
   if (attacker.boasts && std::holds_alternative<have_message>(content)) return nullptr;
@@ -151,6 +156,7 @@ packet_ptr adversary::bend(node_index self, member& attacker, node_index to,
   }
   if (const auto* have = std::get_if<have_message>(&content);
       have && does(attacker, strategy::fork_lane) && attacker.victims.contains(to)) {
+    // A victim got the second versions of the batches, so it is told their tips too.
     auto claim = *have;
     for (auto& tip : claim.tips)
       if (const auto forked = attacker.forks.find(tip.seq);
@@ -170,12 +176,15 @@ packet_ptr adversary::bend(node_index self, member& attacker, node_index to,
   return packet;
 }
 
+/// The second version of one of the attacker's batches. It is made once for each number, and
+/// follows the second version of the batch before, so that the victims see a consistent lane.
 packet_ptr adversary::fork(member& attacker, const batch_ptr& honest) {
   const auto known = attacker.forks.find(honest->content.seq);
   if (known != attacker.forks.end()) return make_packet(batch_message{known->second});
   auto content = honest->content;
   if (const auto before = attacker.forks.find(content.seq - 1); before != attacker.forks.end())
     content.parent = before->second->id;
+  // Any change gives the batch another digest. Half of the forks keep the id of the operation.
   auto& first = content.operations.front();
   if (first.author_signature)
     first.author_signature.reset(); // a forgery, which must not use up the id
@@ -279,10 +288,12 @@ digest adversary::random_digest() {
 
 certificate adversary::random_certificate(const member& attacker) {
   certificate certificate;
+  // `notarize`, `nullify` or `finalize`.
   certificate.kind = static_cast<item_kind>(chance_.between(3, 5));
   certificate.view = frontier_ + chance_.below(3);
   if (certificate.kind != item_kind::nullify) certificate.block = random_digest();
   node_index signer = 0;
+  // From no votes to one more than there are voters. All have the attacker's signature.
   for (auto left = chance_.below(home_.nodes.size + 2u); left > 0; --left) {
     const auto item = attacker.keys.make(certificate.kind, certificate.view, certificate.block);
     certificate.votes.emplace_back(signer, item.signed_by);
@@ -295,6 +306,8 @@ certificate adversary::random_certificate(const member& attacker) {
 wire_message adversary::odd_message(const member& attacker) {
   if (!heard_.empty() && chance_.chance(400)) {
     auto frame = make_frame(chance_.pick(heard_)->content);
+    // The last bytes of a frame are its epoch. `open_frame` skips them, so damage there would
+    // have no effect.
     for (auto left = chance_.between(1, 4); left > 0; --left)
       frame[chance_.below(frame.size() - sizeof home_.nodes.epoch)] =
           static_cast<std::uint8_t>(chance_.next());
@@ -335,6 +348,7 @@ wire_message adversary::odd_message(const member& attacker) {
   case 6: {
     const auto subject = random_digest();
     const auto view = odd();
+    // Any kind from `batch` to `attestation`, although only three of them are votes.
     auto item =
         attacker.keys.make(static_cast<item_kind>(chance_.between(1, 6)), view, subject);
     if (chance_.chance(200)) item.signer = lane();
@@ -377,6 +391,8 @@ void adversary::incoming(node_index sender, node_index at, const packet_ptr& pac
       asked && !has(sender) && does(members_.at(at), strategy::forge) && malice_.chance(500))
     answer_with_own_block(at, members_.at(at), sender, asked->from);
   if (!seen_.insert(packet->fingerprint).second) return;
+  // Once the list is full, a tenth of the new messages replace a random old one. So it keeps
+  // very old messages too.
   if (heard_.size() < 200)
     heard_.push_back(packet);
   else if (chance_.chance(100))
@@ -440,6 +456,7 @@ void adversary::learn(const certificate& certificate) {
   auto* of_kind = &finalizations_;
   if (certificate.kind == item_kind::notarize) of_kind = &notarizations_;
   if (certificate.kind == item_kind::nullify) of_kind = &nullifications_;
+  // All members verify with the keys of the same voter set, so any of them will do.
   if (of_kind->contains(certificate.view) || members_.empty()
       || !verify(certificate, home_.nodes, members_.begin()->second.keys))
     return;
@@ -497,6 +514,7 @@ void adversary::send_some(node_index self, const wire_message& content, std::uin
 // --- rogue proposals
 
 void adversary::propose_if_leading() {
+  // The adversary also proposes one view ahead, before the current view has a certificate.
   for (auto view = frontier_; view < frontier_ + 2; ++view) {
     const auto self = home_.nodes.leader(view);
     const auto at = members_.find(self);
@@ -573,6 +591,8 @@ std::vector<lane_tip> adversary::build_cut(const full_cut& below) {
   return cut;
 }
 
+/// The certificates that a proposal needs: that of its parent, and the nullifications of the
+/// views between (S7.4, S7.5). Some are left out on purpose.
 std::vector<certificate> adversary::justify(const block& content) {
   std::vector<certificate> certificates;
   if (const auto at = notarizations_.find(content.parent_view);
@@ -595,6 +615,8 @@ void adversary::falsify(const member& attacker, block& content) {
     if (content.executed.height > 0 && malice_.chance(500)) --content.executed.height;
     for (auto& each : content.executed.execution.raw)
       each = static_cast<std::uint8_t>(malice_.next());
+    // In about a third of the cases, the result stays true and the height is wrong instead. A
+    // byte of the false digest serves as the dice.
     const auto drawn = content.executed.execution.raw.front();
     if (drawn < 80) {
       content.executed = whole;
@@ -602,6 +624,7 @@ void adversary::falsify(const member& attacker, block& content) {
     }
     return;
   }
+  // The two votes are true evidence against the attacker itself, unless the signer is changed.
   auto first = attacker.keys.make(item_kind::nullify, content.view, {});
   auto second = attacker.keys.make(item_kind::finalize, content.view, content.parent);
   if (malice_.chance(700)) // against another node, with an invalid signature
@@ -613,6 +636,8 @@ void adversary::falsify(const member& attacker, block& content) {
 /// A block in the name of the leader of the view, with an invalid signature.
 void adversary::forge(node_index self, const block_ptr& honest) {
   auto content = honest->content;
+  // Another time gives another digest, so the block seems to be a second proposal of the
+  // leader.
   content.time_ms += 1;
   auto block = *seal(members_.at(self).keys, std::move(content));
   block.leader = honest->leader;

@@ -69,7 +69,9 @@ private:
     credentials keys;
     std::set<node_index> victims; ///< nodes that it treats worse; they change from time to time
     std::vector<bool> sides;      ///< for twins
+    /// By number, the second versions of its own batches, which its victims get.
     std::map<std::uint64_t, batch_ptr> forks;
+    /// The views for which the adversary has made its own proposals in the name of this node.
     std::set<view_number> proposed;
     std::map<view_number, packet_ptr> replaced; ///< proposals of its own machine
     bool flooded = false;
@@ -151,8 +153,10 @@ private:
   random_source malice_;
   std::map<node_index, member> members_;
   bool active_ = true;
+  /// The fingerprints of the messages that its nodes have received.
   std::unordered_set<std::uint64_t> seen_;
   std::vector<packet_ptr> heard_; ///< for replays; bounded
+  /// By view. The entry 0 has `base`, whatever its real view is.
   std::map<view_number, std::vector<block_ptr>> blocks_;
   std::unordered_map<digest, block_ptr, digest_hash> by_digest_;
   std::unordered_map<digest, full_cut, digest_hash> cuts_;
@@ -160,6 +164,7 @@ private:
   std::map<view_number, certificate> notarizations_, nullifications_, finalizations_;
   std::map<std::pair<node_index, digest>, std::vector<lane_tip>> next_in_lane_; ///< by parent
   std::vector<lane_tip> phantoms_; ///< in a proposal, although the batches do not exist
+  /// One above the highest view of which it knows a certificate.
   view_number frontier_ = 1;
 };
 

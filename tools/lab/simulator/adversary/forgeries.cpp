@@ -10,6 +10,7 @@ namespace {
 
 constexpr std::uint64_t max_known_tips = 600; ///< for each lane
 constexpr std::size_t max_phantoms = 20;
+/// Somewhat more than one block can order.
 constexpr std::uint64_t flooding_batches = limits::max_block_batches + 44;
 
 struct strategy_name {
@@ -66,6 +67,8 @@ std::optional<std::uint32_t> strategy::named(std::string_view names) {
 std::string strategy::names_of(std::uint32_t strategies) {
   std::string names;
   for (const auto& [bits, name] : strategy_names) {
+    // `all` is first in the table, and its bits are removed, so that its parts are not named
+    // again.
     if ((strategies & bits) != bits) continue;
     strategies &= ~bits;
     if (!names.empty()) names += '+';
@@ -132,6 +135,8 @@ void adversary::forge_batches(const member& attacker, fetched_batches& reply) {
     one = with_forged_signature(*one);
     return;
   }
+  // An answer lists batches from the tip downwards. The forged one has the number that comes
+  // next, but at least 1.
   const auto& last = reply.batches.back()->content;
   batch stranger{last.epoch, last.lane, std::max<std::uint64_t>(last.seq, 2) - 1,
                  random_digest(), last.operations};
@@ -172,6 +177,7 @@ block_ptr adversary::own_block_on(node_index self, const member& attacker,
   return seal(attacker.keys, std::move(content));
 }
 
+/// It names a quorum of voters, but each of them has the attacker's signature.
 certificate adversary::forged_finalization(const member& attacker, const sealed_block& block) {
   certificate certificate{item_kind::finalize, block.content.view, block.id, {}};
   const auto own = attacker.keys.make(certificate.kind, certificate.view, certificate.block);
@@ -233,6 +239,8 @@ void adversary::overreach(node_index self, member& attacker, view_number view) {
   content.parent = parent->id;
   content.executed = parent->content.executed;
   content.time_ms = std::max(parent->content.time_ms, home_.wall_ms());
+  // The mistake is a wrong height, a result of the block's own height, evidence with false
+  // signatures or, in most cases, an invalid cut.
   switch (malice_.below(10)) {
   case 0:
     ++content.height;
@@ -301,6 +309,8 @@ void adversary::reach_too_far(const member& attacker, block& content, const full
         if (each.seq > tip.seq && each.seq <= base.seq + max_ahead) tip = each;
     } else if (variant == lower || variant == unrelated) {
       if (!known.empty()) tip = malice_.pick(known);
+      // `lower` needs a tip that is not above the parent's, and `unrelated` one that is.
+      // Otherwise the lane is left out.
       if ((tip.seq > base.seq) == (variant == lower)) tip = base;
     } else if (malice_.chance(400)) {
       tip = {base.lane, base.seq + 1, random_digest()};
@@ -329,6 +339,8 @@ packet_ptr adversary::misclose(const member& attacker, block content) {
     home_.count(fault::wrong_flush);
   else
     home_.count(variant == 0 ? fault::omitted_closing : fault::wrong_closing);
+  // The variants for a block that closes: 0 drops the closing, 1 adds batches, 2 names another
+  // voter set, and 3 names the wrong closing block. An ordinary block closes too early.
   if (!content.closes) {
     content.closes = closing{random_digest(), {}};
     content.cut.clear();
@@ -348,11 +360,13 @@ packet_ptr adversary::misclose(const member& attacker, block content) {
 /// Proposes at once after a notarized closing block. Honest leaders wait for its finalization.
 bool adversary::build_on_closing(node_index self, const member& attacker, view_number view) {
   const auto parent = best_certified(view);
+  // The base closed the last epoch, not this one.
   if (parent == home_.base || !parent->content.closes) return false;
   auto content = own_block_on(self, attacker, *parent)->content;
   content.view = view;
   content.closes = parent->content.closes;
   if (!content.is_flush()) content.closes->first = parent->id;
+  // Sometimes the flush block is valid.
   if (malice_.chance(300))
     send_some(self, proposal{seal(attacker.keys, content), justify(content)}, 1000);
   else

@@ -46,6 +46,8 @@ static bool holds_after_a_plan(std::string_view rule) {
 
 void checker::report(int node, std::string rule, std::string text) {
   if (treason_ && rule != halts_at_a_contradiction) return;
+  // After a recovery plan, only some rules still hold for single nodes. Violations of the
+  // `whole_mesh` (a negative number) always count.
   if (is_ended_ && node >= 0 && !holds_after_a_plan(rule)) return;
   first_->found_.push_back({now_ms_, node, std::move(rule), std::move(text)});
 }
@@ -163,6 +165,7 @@ void checker::committed(node_index node, const std::vector<batch_ptr>& batches) 
 
 void checker::sent(node_index node, const packet_ptr& packet, const model_disk& disk) {
   auto& self = nodes_[node];
+  // A broadcast calls this function for each peer, with the same packet. One check is enough.
   if (self.last_sent == packet) return;
   self.last_sent = packet;
   learn(packet->content);
@@ -195,6 +198,8 @@ void checker::check_sent(node_index node, const proposal& message, const model_d
 }
 
 void checker::check_sent(node_index node, const fetched_range& range, const model_disk&) {
+  // A range of an earlier epoch was signed by other voters, whose keys this checker does not
+  // have.
   if (range.blocks.back()->content.epoch == nodes_set_.epoch) hold(node, range.finalization);
 }
 
@@ -218,7 +223,8 @@ void checker::check_vote(node_index node, const vote& item, const model_disk& di
     report(node, rule_name::observe_only, "sent " + describe(item) + " after its log was lost");
   promise(node, item);
   if (item.kind == item_kind::notarize) check_valid(node, item.subject, disk);
-  // A certificate can contain a vote from before the log was lost, which is not on the disk.
+  // The rest checks that the vote was stored before it was sent. That is skipped for a node
+  // that has lost votes: it can pass on a certificate with a vote that its disk no longer has.
   if (!check_order_ || self.observes_only || self.has_old_votes) return;
   if (!is_stored(self, item)) report(node, rule_name::stored_before_sent, describe(item));
   if (item.kind != item_kind::nullify) {
@@ -226,8 +232,9 @@ void checker::check_vote(node_index node, const vote& item, const model_disk& di
       report(node, rule_name::stored_before_sent, describe(item) + " without its block");
     check_batches_stored(node, item, disk);
   }
-  // S15: the certificates that cleared all lower views are stored before this vote is sent.
-  // S8.5: `nullify` can also follow directly on the node's vote in the view before.
+  // S15: before a node votes in a view, it has stored a certificate for each lower view that is
+  // not final. There is one exception (S8.5): `nullify` can follow directly on the node's vote
+  // in the view before. So the views right below, in which it has voted, need no certificate.
   if (item.kind == item_kind::finalize) return;
   const auto has_voted_in = [&](view_number view) {
     const auto found = self.promised.find(view);
@@ -285,6 +292,7 @@ void checker::resolved(node_index node, const std::vector<mempool::effect>& effe
   for (const auto& effect : effects)
     if (const auto* seen = std::get_if<machines::evidence_found>(&effect))
       witnesses_[node].observed(seen->proof);
+  // The mempool reports only forks of lanes, for which the finalized view does not matter.
   check_reported(node, [] { return view_number{0}; });
 }
 
@@ -310,6 +318,8 @@ void checker::resolved(node_index node, const std::vector<consensus::effect>& ef
     report(node, std::string(halts_at_a_contradiction),
            "goes on with a nullification and a finalization of one view");
   if (!halts) check_reported(node, [&] { return now().finalized_view; });
+  // This loop is separate from the first one, and follows the effects in their order. So a
+  // proposal need not contain evidence that the node finds only after it.
   for (const auto& effect : effects) {
     if (const auto* seen = std::get_if<consensus::observed>(&effect))
       nodes_[node].found.insert(offence_of(seen->proof));
@@ -376,7 +386,9 @@ void checker::check_final_block(node_index node, const sealed_block& block) {
   const auto parent = blocks_.find(content.parent);
   if (parent != blocks_.end() && content.time_ms < parent->second->content.time_ms)
     report(node, "time goes forward", describe(content));
-  // Honest clocks differ by at most 10 s, except for one, and the tolerance is 30 s.
+  // Honest clocks are at most 10 s ahead, except for one that has jumped, and voters accept a
+  // time 30 s ahead of their own (S7.6). A single voter is exempt, because nobody checks the
+  // time that its clock gives after a jump.
   const auto latest = epoch_ms_ + now_ms_ + 40'000;
   if (nodes_set_.size > 1 && content.time_ms > latest)
     report(node, "time goes forward", describe(content) + " is of the future");
@@ -438,6 +450,7 @@ std::string checker::why_closing_is_invalid(const block& content,
   if (content.closes && !content.cut.empty()) return "adds batches at the end of its epoch";
   if (content.closes && content.closes->next != sealed_)
     return "names a voter set that is not sealed";
+  // The first block of an epoch also has a closing block as its parent, but is no flush block.
   if (!before.closes || before.epoch != content.epoch)
     return content.is_flush() ? "follows no closing block" : "";
   const auto& first = before.is_flush() ? before.closes->first : parent.id;
@@ -605,6 +618,7 @@ void checker::delivered(node_index node, const consensus::deliver& delivery) {
 
 void checker::executed(node_index node, block_height height, const digest& execution,
                        const std::optional<digest>& sealed) {
+  // `sealed` is the digest of the next voter set. Closing blocks must name it (S22).
   if (sealed) sealed_ = sealed;
   auto& entry = decided_[height];
   if (!entry.execution)
@@ -670,7 +684,8 @@ void checker::started(node_index node, const model_disk& disk) {
   witnesses_[node].forget();
   if (self.observes_only || self.has_old_votes)
     return; // its log does not contain all its votes
-  // S7.2: it has voted for the first proposal that it received, also after a restart.
+  // The node has voted for the first proposal of a view that it received (S7.2), and finds this
+  // block in its log after a restart. So it must still report a second proposal for that view.
   for (const auto& [view, said_there] : self.stored)
     if (said_there.notarized && self.kept.contains(*said_there.notarized))
       if (const auto voted = blocks_.find(*said_there.notarized); voted != blocks_.end())

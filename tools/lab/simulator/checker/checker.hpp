@@ -45,7 +45,8 @@ public:
   }
   bool is_honest(node_index node) const { return node < honest_.size() && honest_[node]; }
 
-  // An event of an honest consensus machine, and its effects before they are carried out.
+  // The checker gets each event of an honest consensus machine before the machine does, and its
+  // effects before they are carried out. `now` takes a snapshot only if a check needs one.
   void note_event(node_index node, const decltype(consensus::event::payload)& payload,
                   const std::function<consensus::snapshot()>& now);
   /// `now` returns the state of the machine after the event.

@@ -26,6 +26,8 @@ bool witness::note_validity(node_index sender, bool is_valid) {
   return is_valid;
 }
 
+/// The node's window ends 4n views above its frontier (S4.3). Ours ends 4n views above the
+/// finalized view, so it is never larger.
 bool witness::in_window(view_number view, view_number final_view) const {
   return view > final_view && view <= final_view + 4u * nodes_.size;
 }
@@ -35,6 +37,7 @@ bool witness::is_by_its_leader(const block_ptr& block) const {
 }
 
 void witness::received(const consensus::received& event, view_number final_view, bool trusted) {
+  // Verifying the certificates and blocks of honest senders would only cost time.
   const auto check_certificate = [&](const certificate& each) {
     return trusted || note_validity(event.sender, verify(each, nodes_, keys_).has_value());
   };
@@ -44,6 +47,8 @@ void witness::received(const consensus::received& event, view_number final_view,
   if (const auto* voted = std::get_if<vote>(&event.message)) {
     const bool ballot = voted->kind == item_kind::notarize || voted->kind == item_kind::nullify
                         || voted->kind == item_kind::finalize;
+    // A well-formed vote has a digest, unless it is `nullify`. Its signature is checked before
+    // `heard`, so that a bad one counts also on a link that is ignored.
     if (ballot && nodes_.votes(voted->signer)
         && (voted->kind == item_kind::nullify) == voted->subject.is_zero()
         && note_validity(event.sender, keys_.check(*voted)) && heard()
@@ -58,6 +63,7 @@ void witness::received(const consensus::received& event, view_number final_view,
         && in_window(proposed->block->content.view, final_view))
       show(proposed->block->as_item());
   } else if (const auto* held = std::get_if<certificate>(&event.message)) {
+    // In this and the following messages, we only count the bad signatures.
     check_certificate(*held);
   } else if (const auto* answer = std::get_if<fetched_block>(&event.message)) {
     note_validity(event.sender, is_by_its_leader(answer->block));
@@ -112,6 +118,7 @@ std::size_t witness::forged_lately(const mempool::received& event, std::int64_t 
 
 void witness::received(const mempool::received& event, const full_cut& final_cut,
                        std::size_t max_bytes, const model_disk& disk, std::int64_t now_ms) {
+  // `forged_lately` comes first, because it must also count the signatures of ignored messages.
   if (forged_lately(event, now_ms) >= tolerated_forgeries || !counts(event)) return;
   if (const auto* announced = std::get_if<batch_message>(&event.message))
     show(announced->batch, final_cut, max_bytes, disk);
@@ -144,6 +151,7 @@ std::optional<evidence> witness::unreported(const std::function<view_number()>& 
   for (const auto& each : std::exchange(due_, {})) {
     const auto offence = offence_of(each);
     if (observed_.contains(offence)) continue;
+    // The view may have become final meanwhile, and the node ignores items of such views.
     if (!offence.of_lane && offence.position <= final_view()) continue;
     return each;
   }

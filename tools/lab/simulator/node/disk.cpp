@@ -50,6 +50,8 @@ static std::vector<const operation*> with_valid_origin_signatures(const sealed_b
   bool is_vouched = false;
   for (std::size_t i = 0; i < all.size(); ++i) {
     const auto& mark = all[i].carried;
+    // Only the first operation of a forwarded batch has the signature, and it decides for all
+    // the others.
     if (!continues_forwarded_batch(all, i))
       is_vouched =
           all[i].has_origin_signature()
@@ -60,8 +62,8 @@ static std::vector<const operation*> with_valid_origin_signatures(const sealed_b
   return out;
 }
 
-/// Whose id an operation uses up. None if it is ignored, because another node than the author's
-/// has forged it.
+/// Ids are unique per account. Returns the account whose id the operation uses up. Returns none
+/// if the operation is ignored, because another node than the author's has forged it.
 static std::optional<account_id> user_of_id(const operation& operation, node_index lane) {
   const auto origin = origin_of(operation, lane);
   // Clients without a key are one account, for which every node can speak.
@@ -96,6 +98,7 @@ static std::vector<node_usage> usage_after(std::vector<node_usage> usage, const 
     for (node_index lane = usage.size(); lane <= tip.lane; ++lane)
       usage.emplace_back().node = lane;
     auto& lane_usage = usage[tip.lane];
+    // Of 16 tips, one leaves a full backlog, two leave a small one, and one uses up the budget.
     const auto dice = tip.batch.raw[0] % 16;
     if (dice < 3) lane_usage.backlog.assign(3, {tip, {}, dice == 0 ? 20'000u : 1u, 100});
     if (dice != 3) continue;
@@ -123,6 +126,8 @@ result<digest> model_disk::execute(const consensus::deliver& delivery) {
   bytes ran;
   std::vector<operation_id> ids;
   std::vector<batch_ptr> lane;
+  // A batch names only its parent. So we collect the new batches of each lane from the tip
+  // backwards, and then run them in reverse.
   for (const auto& tip : block->content.cut) {
     lane.clear();
     auto next_digest = tip.batch;
@@ -214,12 +219,17 @@ statement model_disk::statement_of(node_index self) const {
                 .epoch = voters_.epoch,
                 .height = head.block->content.height,
                 .cut = head.cut};
+  // The end of the ledger, back to the last block with a finalization. Genesis and the closing
+  // block of the last epoch, which has a proof, are left out.
   for (auto each = ledger_.rbegin(); each + 1 != ledger_.rend() && !each->proof; ++each) {
     out.executed.insert(out.executed.begin(), each->block);
     if (!each->finalization) continue;
     out.certificates.push_back(*each->finalization);
     break;
   }
+  // From the vote log come the blocks above the head, and the certificates from the view of the
+  // head on. The head's own view is included because the ledger may have no certificate for it.
+  // A log that is still that of an earlier epoch gives nothing.
   for (const auto& record : records_) {
     const bool is_certificate = std::holds_alternative<certificate>(record);
     if (epoch_of_records_ != voters_.epoch
@@ -279,6 +289,8 @@ std::optional<fetched_range> model_disk::read_range(block_height from,
   for (std::size_t height = from; height < end; ++height)
     answer.blocks.push_back(ledger_[height].block);
   const auto& last = ledger_[end - 1];
+  // A closing block without a finalization of its own is proved by a finalized flush block,
+  // which is not in the ledger (S23.3).
   if (!last.finalization) answer.blocks.push_back(last.proof->blocks.back());
   answer.finalization = last.finalization ? *last.finalization : last.proof->finalization;
   return answer;

@@ -34,6 +34,8 @@ struct ledger_entry {
   std::optional<fetched_range> proof = {}; ///< of a closing block
   std::vector<node_usage> usage = {};      ///< of all lanes, with strategy::quotas
 
+  /// Set if a lane has deferred operations (S33.5). The delay is invented: 0 to 255 ms, taken
+  /// from the execution digest, so that it is the same at all nodes.
   std::optional<std::int64_t> resume_after_ms() const;
 };
 
@@ -81,7 +83,9 @@ public:
 
   const batch_ptr* find(const digest& batch) const;
   std::vector<batch_ptr> batches_of(node_index lane) const;
+  /// The batches with this number in the lane. There are several if the lane is forked.
   std::vector<batch_ptr> at_place(node_index lane, std::uint64_t seq) const;
+  /// True if `tip` and all its ancestors with numbers above `after_seq` are stored.
   bool holds_chain(const lane_tip& tip, std::uint64_t after_seq) const;
   const std::vector<ledger_entry>& ledger() const { return ledger_; }
   bool executed(const operation_id& id) const {

@@ -44,6 +44,8 @@ void model_members::execute(const operation& operation, node_index origin,
     break;
   case change_kind::ready:
     if (is_sealed || change.epoch != epoch + 1 || !may_offer(origin)) return;
+    // A voter that causes an epoch by itself uses up its one renewal (S21.4). An offer after a
+    // rekey, or for an epoch that is coming anyway, does not count.
     if (rekeyed.erase(origin) == 0 && is(origin, node_role::voter) && !facts.needs_epoch())
       renewed.insert(origin);
     facts.parties[origin].offered = quick_vote_key(origin, change.key);

@@ -87,11 +87,15 @@ instant process::clock() const {
 void process::start() {
   running_ = true;
   ++life_;
+  // A monotonic clock has no fixed origin, so the machines must not compare its values across
+  // restarts or between nodes.
   monotonic_offset_ms_ = chance_.between(0, 1'000'000);
   home_.note(this, [&] {
     return "starts: ledger h" + std::to_string(disk_.ledger().size() - 1) + ", "
            + std::to_string(disk_.records()) + " records";
   });
+  // A crash can have come after the closing block was stored, but before the old keys were
+  // destroyed (S27.2).
   disk_.destroy_old_keys(node_);
   make_agreement();
   make_lanes();
@@ -138,7 +142,8 @@ std::string process::why_not_quiet(std::int64_t now_us, std::int64_t for_us) con
     return "has operations that wait for a batch";
   if (!tickets_.empty()) return "has not answered a client";
   if (!reads_.empty() && !has_left()) return "has not ended a read";
-  // A budget is refilled by the time of blocks, which can be 30 s ahead.
+  // A node that has used up its budget waits for the refill, and looks idle meanwhile. The
+  // refill follows the time of blocks, which can be 30 s ahead, so we wait longer.
   if (disk_.has_quotas) for_us += 45'000'000;
   if (now_us - last_activity_us_ < for_us) return "still " + last_deed_;
   return {};
@@ -168,7 +173,11 @@ void process::accept_recovery(const recovery::computed_plan& computed) {
   disk_.destroy_all_keys();
   if (const auto* own = terms.next.find(node_)) disk_.add_key(terms.next.epoch, own->vote_key);
   ++losses_;
+  // Operations that other nodes were to carry are given up (S30.6), so they need not become
+  // final.
   std::erase_if(accepted_, [this](const auto& id) { return !promised_.contains(id); });
+  // The source must be able to execute the base of the plan, so it stores the blocks and
+  // batches that it got from the statements of the others (S30.3).
   if (node_ != terms.source) return;
   disk_.enter_epoch();
   disk_.commit(computed.batches);
@@ -230,6 +239,7 @@ void process::make_agreement() {
   disk_.enter_epoch();
   if (honest_) checks().started(node_, disk_);
   auto recovered = disk_.recover_agreement(node_);
+  // There is an old machine only at a change of epoch, because a crash destroys it.
   if (agreement_ && source() && !disk_.voters().find(*source()))
     home_.count(fault::retired_source);
   if (agreement_) recovered.read_round = agreement_->open_read_round();
@@ -257,6 +267,8 @@ void process::replace(const mempool::void_batches& old) {
   store(mempool::persist{old.resealed});
   if (!running_) return;
   if (!old.resealed.empty()) home_.count(situation::resealed_batch);
+  // Without a vote key, the node's own void batches are dropped for good. The final check must
+  // not wait for their operations.
   for (const auto& tip : old.removed) {
     if (tip.lane != node_ || disk_.has_key(node_)) continue;
     for (const auto& each : (*disk_.find(tip.batch))->content.operations) {
@@ -304,8 +316,12 @@ void process::switch_machine(part which) {
 
 bool process::must_offer() const {
   const auto& all = disk_.members();
-  // The key that it would offer is that of the plan.
+  // If an accepted plan ends this epoch, the node offers nothing. The next key of a participant
+  // is in the plan already.
   if (find_plan(accepted_plans_, disk_.voters().epoch)) return false;
+  // An offer is possible while no voter set is sealed. It is needed if the voters change, or if
+  // this node has no usable key. It is made until the chain has this key, and for a rekeyed
+  // node until the chain has taken note of its offer.
   return all.facts.newest.epoch == disk_.voters().epoch && all.may_offer(node_)
          && (all.facts.needs_epoch() || !disk_.has_key(node_) || all.rekeyed.contains(node_))
          && (all.rekeyed.contains(node_)
@@ -321,6 +337,8 @@ void process::offer_key() {
              offer_key();
            }});
   const auto epoch = disk_.voters().epoch + 1;
+  // A Byzantine candidate sometimes offers a key without storing it. It then joins as a voter
+  // that cannot vote.
   if (!honest_ && disk_.members().is(node_, node_role::candidate) && chance_.chance(500))
     home_.count(fault::false_readiness);
   else
@@ -359,6 +377,7 @@ void process::receive(node_index sender, const packet_ptr& packet, std::uint32_t
     return "<- n" + std::to_string(sender) + " " + describe(packet->content)
            + (epoch == epoch_of(which) ? "" : " from epoch " + std::to_string(epoch));
   });
+  // The real switchboard drops these requests too, before the mempool sees them.
   if (packet->content.index() == carry_kind && disk_.members().is(sender, node_role::retired))
     return;
   if (honest_) checks().received(packet);
@@ -522,6 +541,8 @@ void process::carry(const consensus::effect& effect) {
             lose_vote_log();
             if (honest_) checks().stopped_voting(node_, each.reason);
             pass(lanes_event{mempool::own_lane_doubted{}});
+            // The offer must reach the mempool after the message above, so it gets the same
+            // time. Of two events with one time, the one that was created first comes first.
             home_.at(passed_us_[1], this, action{[this] { offer_key(); }});
           },
           [&](const consensus::read_round_ended&) { end_read_round(); },
@@ -578,10 +599,12 @@ void process::transmit(node_index to, const packet_ptr& packet) {
   home_.fold(packet->fingerprint ^ to);
   home_.note(this,
              [&] { return "-> n" + std::to_string(to) + " " + describe(packet->content); });
-  // S37.5: an attacker can ask for an attestation with each status.
+  // The end of a run checks that the node is idle. Two kinds of messages are no sign of work.
+  // First, an attacker can ask for an attestation with each status (S37.5).
   const bool is_asked_for =
       std::holds_alternative<attestation>(packet->content) && !checks(which).is_honest(to);
-  // S31.7: an observer returns to its first choice, also in an idle mesh.
+  // Second, an observer returns to its first choice of a source also in an idle mesh, and this
+  // source then sends it blocks and a head (S31.7).
   const bool welcomes = !agreement_settings_.nodes.votes(to)
                         && (std::holds_alternative<fetched_range>(packet->content)
                             || std::holds_alternative<head_message>(packet->content));
@@ -677,6 +700,8 @@ void process::execute() {
     const auto height = next.block->content.height;
     // Simulated blocks are small. With the real number, no node would ever be busy (S11).
     constexpr std::size_t operations = 100;
+    // Only a closing block has a proof. Its result is not reported, because the machine of this
+    // epoch is replaced below.
     if (!next.proof)
       done.push_back({height, *executed, disk_.sealed(),
                       disk_.ledger().back().resume_after_ms(), operations});
@@ -754,6 +779,7 @@ void process::settle_admission(const mempool::admitted& answer) {
                       "ticket " + std::to_string(answer.ticket));
     return;
   }
+  // `submit` puts one operation under each ticket.
   if (answer.verdicts.size() == 1 && answer.verdicts[0] == mempool::admission::accepted) {
     accepted_.insert(at->second);
     const bool in_own_lane = promised_.contains(at->second);

@@ -130,6 +130,8 @@ private:
   void replace(const mempool::void_batches& old);
   void switch_later(part which);
   void switch_machine(part which);
+  /// The number of the vote key that this node offers for the next epoch; see `quick_vote_key`.
+  /// It changes with each loss of keys, so that the node never makes a lost key again.
   std::uint32_t next_key() const { return losses_ << 16 | (disk_.voters().epoch + 1); }
   void offer_key();
   bool may_receive(node_index peer, const wire_message& message) const;
@@ -176,7 +178,10 @@ private:
   std::optional<mempool::machine> lanes_;
   outbox<consensus::effect> agreement_out_;
   outbox<mempool::effect> lanes_out_;
+  /// For each `part`, the generation of its newest alarm. Older alarms stay in the queue of the
+  /// world, and are ignored when they ring.
   std::uint64_t alarms_[2] = {0, 0};
+  /// For each `part`, when the last message to it arrives. The next one must arrive later.
   std::int64_t passed_us_[2] = {0, 0};
   std::int64_t monotonic_offset_ms_ = 0;
   std::deque<consensus::deliver> to_execute_;

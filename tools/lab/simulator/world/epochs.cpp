@@ -24,9 +24,12 @@ adversary_environment world::environment_of_adversary(const model_disk& at) {
   hooks.post = [this, epoch = hooks.nodes.epoch](node_index from, node_index to,
                                                  const packet_ptr& packet, bool promptly) {
     const auto newest = eras_.back().voters.epoch;
+    // An attacker of a past epoch sometimes labels its message with the newest epoch. The
+    // signature is still made with the old key, so honest nodes must reject it.
     const bool pretends = epoch < newest && (adversary_.strategies_of(from) & strategy::epochs)
                           && net_.chance(300);
     if (pretends) count(fault::old_key);
+    // This only counts the votes that a node sends in the epoch after its retirement.
     if (const auto* voted = std::get_if<vote>(&packet->content);
         voted && epoch > domain_.epoch && voted->signer == from
         && !era_of(epoch).voters.find(from) && era_of(epoch - 1).voters.find(from))
@@ -63,7 +66,8 @@ void world::block_stored(const model_disk& at) {
   }
   if (!options_.benign_faults) return;
   eras_.back().loses_finalize = plan_.chance(300);
-  // From the sealing to its first vote in the next epoch, a node makes about ten commits.
+  // From the sealing to its first vote in the next epoch, a node makes about ten commits. With
+  // 14 for each voter, the crash can come at any step of the handover, or shortly after it.
   if (plan_.chance(400)) commits_until_crash_ = 1 + plan_.below(14 * at.voters().voters.size());
 }
 
@@ -81,9 +85,13 @@ bool world::hides_closing(era& in, node_index to, const wire_message& message) {
   if (!in.loses_finalize) return false;
   if (const auto* proposed = std::get_if<proposal>(&message);
       proposed && proposed->block->content.closes)
+    // The digest of the block serves as the dice, so that all copies of a message get the same
+    // answer. Here it selects about 40 % of the flush blocks.
     if (!proposed->block->content.is_flush() || proposed->block->id.raw[0] < 100)
       in.hidden.insert(proposed->block->id);
   const auto* voted = std::get_if<vote>(&message);
+  // One node is exempt and gets the votes. For about half of the blocks, its number is beyond
+  // the last node, so that nobody gets them.
   return voted && voted->kind == item_kind::finalize && in.hidden.contains(voted->subject)
          && to != voted->subject.raw[1] % (2 * size_);
 }
@@ -127,6 +135,8 @@ void world::begin_era(const model_disk& at) {
       after(0, [this, i] { switch_off_when_safe(*by_node_[i].front()); });
     }
   }
+  // At most min(f, f′) voters may keep their keys, which is less than a third of the smaller
+  // voter set.
   if (3 * old_keys >= std::min(before.voters.voters.size(), now.voters.voters.size()))
     checker_.report(whole_mesh, "few old keys",
                     std::to_string(old_keys) + " voters keep theirs"); // S21.3
@@ -164,6 +174,7 @@ void world::plan_changes() {
   changes_left_ = options_.handover_crash_at > 0 ? 1 : plan_.between(1, 5);
   const auto first_us = plan_.between(0, heal_us_ / (changes_left_ + 1));
   after(first_us, [this] {
+    // The sleeper stays down for two epochs, so it needs at least two changes.
     if (changes_left_ >= 2 && plan_.chance(300)) sleeper_ = pick_running();
     if (sleeper_) sleeper_->crash();
     change_members();
@@ -179,7 +190,8 @@ void world::change_members() {
 }
 
 /// True if at least four voters stay after `change`, and at most f are faulty, whichever
-/// candidates join.
+/// candidates join. The worst case is that all faulty candidates join and no honest one does,
+/// so `joining` counts only the faulty ones.
 bool world::tolerates(const model_members& all, const member_change& change) const {
   std::size_t staying = 0, joining = 0, faulty = 0;
   for (node_index i = 0; i < size_; ++i) {
@@ -194,6 +206,8 @@ bool world::tolerates(const model_members& all, const member_change& change) con
   return staying >= 4 && staying + joining > 3 * (faulty + joining);
 }
 
+/// Draws changes until one is allowed. Of 30 lots, 1 adds an observer, 2 rekey a voter, 9 add a
+/// voter and 18 remove one. A lot that is not allowed goes to the next kind, or is drawn again.
 member_change world::choose_change() {
   const auto& all = longest_ledger().members();
   const auto newcomer = static_cast<node_index>(all.facts.parties.size());
@@ -225,6 +239,7 @@ void world::submit_decision(int attempt) {
   const auto decision = decisions_.front();
   if (const auto operation = decision.as_operation();
       !longest_ledger().executed(operation.id)) {
+    // We look every 50 ms, but submit only once a second.
     if (auto* process = attempt % 20 == 0 ? pick_running() : nullptr;
         process && !frozen_.contains(process))
       process->submit(operation);
@@ -235,6 +250,8 @@ void world::submit_decision(int attempt) {
   if (decision.kind == change_kind::add && !options_.directed && plan_.chance(100))
     return count(situation::absent_candidate);
   if (decision.kind == change_kind::rekey) count(situation::rekeyed);
+  // An observer does not change the voters, and a faulty candidate may never join. So neither
+  // counts as one of the planned changes.
   if (decision.kind == change_kind::add_observer)
     count(situation::observer_added);
   else if (changes_left_ > 0

@@ -45,6 +45,7 @@ void world::cut(const std::vector<std::pair<node_index, node_index>>& ways,
     check_link(from, to);
   }
   after(for_us, [=, this] {
+    // `heal` has set all counters to 0, and they must not become negative.
     if (healed_) return;
     for (const auto& [from, to] : ways) {
       --link_of(from, to).cuts;

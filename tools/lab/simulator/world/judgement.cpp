@@ -27,7 +27,9 @@ void world::judge() {
   }
   const auto problem = why_not_settled();
   if (problem.empty()) {
+    // A planned crash that has not happened yet would disturb the check for an idle mesh.
     commits_until_crash_ = 0;
+    // This is true only the first time, because the attackers are stopped right below.
     if (adversary_.active()) read_everywhere();
     for (auto& each : eras_)
       each.enemy.stop(); // its nodes could create work forever
@@ -121,7 +123,9 @@ void world::watch_silence() {
       if (const auto source = process->source(); source && !checker_.is_honest(*source))
         return checker_.report(process->node(), "a silent source is replaced",
                                "still follows n" + std::to_string(*source));
-      // To each peer its status (S14.1) and one announcement a second, and both at the start.
+      // An idle node sends each peer a status every second or 2Δ, whichever is shorter (S14.1),
+      // and one announcement a second. The `+ 2` allows for one more of each at the very start
+      // of the watch.
       const auto status_us = std::min<std::int64_t>(1'000'000, 2000 * delta_ms_);
       const auto allowed = (watched_us / status_us + watched_us / 1'000'000 + 2) * (size_ - 1);
       if (process->talk() > allowed)

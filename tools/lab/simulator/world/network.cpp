@@ -4,6 +4,8 @@
 
 namespace tallymesh::simulation {
 
+/// The process that gets the messages from `seen_from`. Of two twins, the adversary chooses one
+/// for each peer.
 process* world::process_at(node_index node, node_index seen_from) {
   const auto& there = by_node_[node];
   if (there.size() == 1) return there[0];
@@ -37,6 +39,8 @@ void world::post(node_index from, node_index to, const packet_ptr& packet, std::
   auto& way = link_of(from, to);
   if (!way.up) return; // messages to a disconnected peer are dropped
   const auto& line = way.own ? *way.own : line_;
+  // The random number is drawn also if `promptly` is set, so the order of these conditions
+  // matters for recorded seeds.
   if (way.cuts > 0 || (net_.chance(line.lost) && !promptly)) return count(fault::message_lost);
   if (hides_closing(era_of(epoch), to, packet->content)) return count(fault::message_lost);
   const int copies = net_.chance(line.duplicated) ? 2 : 1;
@@ -48,6 +52,7 @@ void world::post(node_index from, node_index to, const packet_ptr& packet, std::
       delay_us += net_.between(0, line.spike_us);
     }
     if (way.bytes_per_s > 0) delay_us += send_time_us(way, packet);
+    // The check for an idle mesh must wait for this message; see `untrue_starts_work_us`.
     if (!healed_ || (adversary_.active() && !checker_.is_honest(from)))
       untrue_until_us_ = std::max(untrue_until_us_, now_us_ + delay_us);
     at(now_us_ + delay_us, process_at(to, from), incoming{from, packet, epoch});
@@ -100,6 +105,7 @@ void world::settle_link(node_index a, node_index b) {
   if (is_connected && there.up && back.up) return;
   if (there.up) tell_link(a, b, /*up=*/false);
   if (back.up) tell_link(b, a, /*up=*/false);
+  // We ask again, because a node can crash while it handles the end of the old connection.
   if (!is_connected || !connected(a, b)) return;
   tell_link(a, b, /*up=*/true);
   tell_link(b, a, /*up=*/true);

@@ -13,10 +13,13 @@ void world::plan_reads() {
     after(work_.between(0, heal_us_), [this] { read_somewhere(); });
 }
 
-/// A read is most likely to be stale when only one node has stored the block.
+/// Called when the first node has stored a block. If the block can have changed a table, all
+/// later reads must see it (S35). Some start at once, because a read is most likely to be stale
+/// while only one node has the block.
 void world::read_after(const model_disk& at) {
   const auto& stored = at.ledger().back().block->content;
   const bool had_backlog = at.ledger()[stored.height - 1].resume_after_ms().has_value();
+  // An empty block changes nothing, unless it closes the epoch or runs deferred operations.
   if (stored.cut.empty() && !stored.closes && !had_backlog) return;
   last_write_ = stored.height;
   if (!(options_.strategies & strategy::reads)) return;

@@ -20,8 +20,11 @@ void world::plan_recovery() {
     if (plan_.chance(restored_per_mille))
       after(plan_.between(0, when_us),
             [=, this] { backups->emplace(each, by_node_[each].front()->disk()); });
+  // The remaining nodes are the participants. A plan needs more than f of them (S30.2).
   honest.resize(plan_.between(nodes_.faulty() + 1, std::ssize(honest)));
-  // Blocks are under way only shortly after operations.
+  // The hard case is a recovery while some blocks are not final at all nodes yet. Such blocks
+  // exist only shortly after operations. So we submit some, and recover within a dozen message
+  // delays.
   after(when_us, [this] { plan_work(work_.between(1, 8), 100'000); });
   after(when_us + plan_.between(0, 12 * line_.max_us + 100'000), [=, this] {
     if (healed_) return;
@@ -41,6 +44,8 @@ void world::recover(const std::vector<node_index>& participants) {
     if (each->honest()) each->crash();
   for (const auto each : participants) {
     statements.push_back(by_node_[each].front()->prepare_recovery());
+    // A statement with an older time would be refused as stale if its ledger is still in an
+    // earlier epoch (S30.2).
     statements.back().prepared_ms = last.start->content.time_ms;
   }
   const auto computed = recovery::make_plan(
@@ -52,6 +57,8 @@ void world::recover(const std::vector<node_index>& participants) {
   const auto& plan = computed->plan;
   note(nullptr, [&] { return "recovery after h" + std::to_string(plan.base_height()); });
 
+  // Whether a ledger that ends at `head` can reach the block of the plan without going back. A
+  // ledger of an earlier epoch always can.
   const auto continues = [&](const sealed_block& head) {
     return head.content.epoch < last.voters.epoch || computed->continues(head);
   };
@@ -61,6 +68,8 @@ void world::recover(const std::vector<node_index>& participants) {
   const std::size_t intact = std::ranges::count_if(statements, [&](const statement& each) {
     return each.is_intact && each.epoch == last.voters.epoch;
   });
+  // Since f is (n - 1) / 3, this compares `intact` with f. Once a voter set is sealed, a
+  // statement can have a closing block, and then the plan need not be lossless (S30.8).
   if (!plan.terms.is_lossless && 3 * intact > last.voters.voters.size() - 1 && !last.is_sealed)
     return checker_.report(whole_mesh, "more than f intact voters lose nothing",
                            "the plan may lose");
@@ -68,6 +77,7 @@ void world::recover(const std::vector<node_index>& participants) {
     return checker_.report(whole_mesh, "a lossless plan is certified",
                            "its base has no certificate");
   last.checks.end_by(plan);
+  // The plan may have dropped final blocks, so later reads and plans need not contain them.
   last_final_ = nullptr;
   last_write_ = 0;
 
@@ -86,6 +96,7 @@ void world::recover(const std::vector<node_index>& participants) {
       process->put_back(empty_disk(), /*with_votes=*/false);
     }
     process->accept_recovery(*computed);
+    // Without a script, `crashed` has already scheduled the restart.
     if (options_.directed && plan.terms.next.find(process->node())) start(*process);
   }
 }

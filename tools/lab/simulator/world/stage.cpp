@@ -59,6 +59,7 @@ void stage::crash_at_persist(node_index node, int nth, bool before) {
 }
 
 void stage::crash_at_send(node_index node, int nth, bool before) {
+  // The argument is the number of messages that still get out.
   first(node)->arm_crash_at_send(before ? nth - 1 : nth);
 }
 

@@ -44,6 +44,8 @@ public:
   bool honest(node_index node) const { return first(node)->honest(); }
   void kill(node_index node);
   void start(node_index node);
+  /// `stop` freezes a node as SIGSTOP does. Its links stay up, and its events wait for
+  /// `resume`.
   void stop(node_index node);
   void resume(node_index node);
   /// Crashes before or after its `nth` commit or message from now.
@@ -54,6 +56,8 @@ public:
   /// without its votes.
   model_disk copy_disk(node_index node) const { return first(node)->disk(); }
   void restore(node_index node, const model_disk& copy, bool with_votes);
+  /// The node crashes before its `nth` commit from now. With 0, it crashes before every commit
+  /// until `repair_disk`.
   void fail_disk(node_index node, int nth);
   void repair_disk(node_index node);
   void slow_disk(node_index node, std::int64_t commit_us);
@@ -64,6 +68,7 @@ public:
   /// All honest nodes stop and accept the plan; the participants start again.
   void recover(const std::vector<node_index>& participants) { home_.recover(participants); }
   bool has_left(node_index node) const { return first(node)->has_left(); }
+  /// Adds strategies to a node of `direction::byzantine`.
   void become(node_index node, std::uint32_t strategies);
   /// Of the highest current view of an honest node; none if no node runs.
   std::optional<node_index> leader() const;

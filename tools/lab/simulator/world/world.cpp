@@ -97,6 +97,8 @@ world::world(const options& options)
       size_(options.nodes + observers()
             + (options.strategies & strategy::epochs ? max_newcomers : 0)),
       checker_(eras_.emplace_back(*this, empty_disk()).checks),
+      // The constants spell "plan", "net" and "work" in ASCII. They only make the three sources
+      // differ.
       plan_(mix(options.seed ^ 0x706C616E)), net_(mix(options.seed ^ 0x6E6574)),
       work_(mix(options.seed ^ 0x776F726B)), by_node_(size_),
       links_(std::size_t{size_} * size_), adversary_(eras_.front().enemy) {
@@ -109,7 +111,7 @@ world::world(const options& options)
 // --- setting up
 
 /// Chooses the network and the limits of this run. Limits are often far below the real ones, so
-/// that a few dozen operations reach them.
+/// that a few dozen operations reach them. A value that is listed twice is twice as likely.
 void world::choose_climate() {
   delta_ms_ = plan_.pick(std::vector<std::int64_t>{100, 200, 500});
   const auto duration_ms =
@@ -126,6 +128,7 @@ void world::choose_climate() {
   line_.spike_us = plan_.between(100'000, 3'000'000);
   if (!options_.benign_faults) line_.lost = line_.duplicated = line_.spiked = 0;
 
+  // A script says itself which lines are slow or lose messages, so all start as good ones.
   if (options_.directed) line_ = {};
 
   auto& agreement = agreement_template_;
@@ -176,23 +179,30 @@ void world::choose_members() {
     faulty = plan_.between(min_faulty, nodes_.faulty());
   }
   std::set<node_index> byzantine;
+  // Each faulty node gets a random half of the allowed strategies. Some keep only those that
+  // are also in `habits`, which is one more random half, the same for all nodes.
   const auto habits = static_cast<std::uint32_t>(plan_.next()) & options_.strategies;
   for (std::int64_t i = 0; i < faulty; ++i) {
     const auto node = order[static_cast<std::size_t>(i)];
     auto enabled = static_cast<std::uint32_t>(plan_.next()) & options_.strategies;
     if (plan_.chance(500)) enabled &= habits; // only a few of them
     if (plan_.chance(900)) enabled &= ~static_cast<std::uint32_t>(strategy::mute);
+    // A node that loses its vote log is otherwise honest, so the adversary does not get it. It
+    // still takes the place of one of the f faulty nodes.
     if (!treason && !(options_.strategies & strategy::recovery) && enabled & strategy::amnesia
         && plan_.chance(200)) {
       amnesiacs_.insert(node);
       continue;
     }
     enabled &= ~static_cast<std::uint32_t>(strategy::amnesia);
+    // If the run has observers, every Byzantine voter misleads those that follow it.
     enabled |= options_.strategies & strategy::observers;
     if (treason) enabled = strategy::equivocate | strategy::hoard;
     byzantine.insert(node);
     adversary_.enlist(node, enabled, quick_credentials(node, nodes_.size, domain_));
   }
+  // Nodes that may be added later can be Byzantine too. `tolerates` admits such a node only if
+  // the voter set then has at most f faulty voters.
   const node_index first_newcomer = nodes_.size + observers();
   for (auto node = first_newcomer; node < size_ && !options_.directed; ++node) {
     if (!plan_.chance(250)) continue;
@@ -202,6 +212,7 @@ void world::choose_members() {
   }
   std::set<node_index> twins;
   if (options_.directed) {
+    // These nodes start without strategies. The script adds them with `stage::become`.
     for (const auto node : options_.directed->byzantine) {
       byzantine.insert(node);
       adversary_.enlist(node, 0, quick_credentials(node, nodes_.size, domain_));
@@ -214,10 +225,14 @@ void world::choose_members() {
     const bool twofold = adversary_.is_twin(node) || twins.contains(node);
     for (int twin = 0; twin < (twofold ? 2 : 1); ++twin) {
       auto agreement = agreement_template_;
+      // A Byzantine node gets back votes in its name that its twin or the adversary has signed.
+      // It would take them for a sign of a lost vote log, and stop voting (S16.4).
       agreement.trusts_every_vote = !honest;
       processes_.push_back(std::make_unique<process>(
           *this, processes_.size(), node, honest, choose_traits(), agreement, lanes_template_));
       processes_.back()->side_a = twin == 0;
+      // A newcomer starts when it is admitted, and the second twin of a script when the script
+      // says so.
       processes_.back()->dormant =
           node >= first_newcomer || (twin == 1 && twins.contains(node));
       by_node_[node].push_back(processes_.back().get());
@@ -252,6 +267,8 @@ void world::plan_work(std::int64_t total, std::int64_t last_us) {
   }
 }
 
+/// Gives the operation to a random node. If that one is down or leaves the mesh (S25), the
+/// client tries again with another random node, up to `attempts` more times.
 void world::submit(const operation& operation, int attempts) {
   if (!adversary_.active()) return; // the run is ending
   auto& process = *work_.pick(by_node_[work_.below(size_)]);
@@ -294,6 +311,7 @@ void world::step() {
     return;
   }
   ++outcome_.events;
+  // The kind of the payload fits into the lowest four bits.
   fold(static_cast<std::uint64_t>(now_us_) << 4 ^ due.content.index());
   auto* to = due.to;
   std::visit(overload{[&](incoming& arrived) {
@@ -344,6 +362,7 @@ void world::end() {
       for (const auto& height : process->disk().ledger())
         evidence += height.block->content.contradictions.size();
       outcome_.evidence = std::max(outcome_.evidence, evidence);
+      // Genesis does not count as a block.
       outcome_.blocks =
           std::max<std::uint64_t>(outcome_.blocks, process->disk().ledger().size() - 1);
       outcome_.batches = std::max<std::uint64_t>(outcome_.batches, process->disk().batches());

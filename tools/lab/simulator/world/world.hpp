@@ -86,6 +86,8 @@ public:
   void count_reads(std::size_t ended) { outcome_.reads += ended; }
   /// Adds to the digest of the trace, by which tests check that a seed repeats exactly.
   void fold(std::uint64_t word) { outcome_.trace_digest = mix(outcome_.trace_digest ^ word); }
+  /// Writes a line into the trace. `text` is a function, so that a run without a trace does not
+  /// pay for building the line.
   template <class F>
   void note(const process* process, F text) {
     if (options_.trace) write_note(process, text());
