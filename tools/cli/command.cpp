@@ -48,8 +48,9 @@ std::string check_not_empty(const std::string& input) {
   return input.empty() ? "its value is empty; give one, or leave the option out" : "";
 }
 
-/// A closed standard stream would give its number to the next file or socket, which would then
-/// get our output. This makes writing to it fail instead.
+/// If we were started with a closed standard stream, the next file or socket would get its
+/// number, and with it our output. So we open /dev/null, which gets that number because it is
+/// the lowest free one. It is opened only for reading, so that writing still fails.
 void occupy_closed_streams() {
   for (const int number : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO})
     if (::fcntl(number, F_GETFD) < 0) (void)::open("/dev/null", O_RDONLY);
@@ -127,12 +128,15 @@ void command::optional_arguments(std::string name, std::vector<std::string>& out
 
 void command::option(std::string name, std::string& out, std::string help,
                      std::string environment) {
-  // CLI11 reads the environment for all commands, and some of them share `out`.
+  // CLI11 applies environment variables to the options of all commands, also of those that are
+  // not run. Some commands share `out`, so the variable could overwrite the value from the
+  // command line. Therefore only the command that is run assigns it.
   const auto assign = [&out, app = state_->app](const std::string& input) {
     if (app->parsed()) out = input;
   };
   auto* added = state_->app->add_option_function<std::string>(name, assign, help)
                     ->option_text(with_default("TEXT", out));
+  // Only without a default would an empty value look the same as no option.
   if (out.empty()) added->check(check_not_empty);
   if (environment.empty()) return;
   added->envname(environment)
@@ -140,6 +144,8 @@ void command::option(std::string name, std::string& out, std::string help,
 }
 
 void command::option(std::string name, std::optional<std::string>& out, std::string help) {
+  // If the option is given without a value, CLI11 passes its default string. We make that a
+  // text which no user can give, to tell `--option` from `--option ""`.
   static const std::string left_out(1, '\0'); // no argument can contain a NUL byte
   const auto assign = [&out, name](const std::string& input) {
     // The parser runs no check on an empty value that can be left out.
@@ -258,7 +264,9 @@ std::string command::similar_commands(std::string_view word) const {
   return in_groups.empty() ? nearest(word, names) : in_groups;
 }
 
-/// The lines that follow "error: " for an invalid command line. `problem`: as CLI11 sees it.
+/// The lines that follow "error: " for an invalid command line. `problem` is the message of
+/// CLI11. We walk through the arguments again, to find the subcommand whose help the user
+/// needs, and the first misspelled option or command for which we have a suggestion.
 std::string command::explain_mistake(int argc, const char* const* argv,
                                      const std::string& problem) const {
   const command* at = this;
@@ -293,6 +301,8 @@ int command::run(int argc, const char* const* argv) {
   occupy_closed_streams();
   terminal_filter output(std::cout, STDOUT_FILENO), errors(std::cerr, STDERR_FILENO);
   const int code = parse_and_run(argc, argv);
+  // A result that did not reach standard output, for example on a full disk, must not look like
+  // a success. A command that has failed anyway has printed its own error.
   if (std::cout.flush() || code == static_cast<int>(exit_code::failed)) return code;
   return static_cast<int>(report(make_error(
       errc::storage, "cannot write to standard output; the command was run, but its output is "

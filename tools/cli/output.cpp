@@ -83,6 +83,8 @@ std::streamsize terminal_filter::xsputn(const char* data, std::streamsize size) 
     const auto* code = std::ranges::find_if(
         colour_codes, [&](std::string_view each) { return rest.starts_with(each); });
     const bool is_colour = code != std::end(colour_codes);
+    // Anything else is filtered up to the next escape character, where a colour can begin. The
+    // search starts at 1, because `rest` can itself begin with another escape sequence.
     const auto part = is_colour ? *code : rest.substr(0, rest.find('\033', 1));
     out += is_colour ? std::string(part) : printable_lines(part);
     rest.remove_prefix(part.size());
@@ -219,6 +221,7 @@ result<std::int64_t> bytes_in(std::string_view text) {
   std::string_view unit(std::from_chars(text.begin(), text.end(), count).ptr, text.end());
   if (unit.starts_with(' ')) unit.remove_prefix(1);
   const auto unit_entry = std::ranges::find(byte_units, unit);
+  // Each unit is 2^10 times the one before it.
   const auto shift = 10 * (unit_entry - std::begin(byte_units));
   if (unit_entry != std::end(byte_units) && count > 0 && count <= max_bytes >> shift)
     return count << shift;
@@ -279,11 +282,15 @@ std::string local_datetime(const std::string& utc) {
           .count();
   const int offset_s = us ? configs::utc_offset_s(zone(), seconds) : 0;
   const auto local_ms = (seconds + offset_s) * 1000;
+  // The time stays in UTC if the offset is 0, or if the local form could not be read again.
+  // That form has no place for seconds of the offset, which some zones had in the past, and the
+  // offset can move a time out of the years 1 to 9999.
   if (offset_s == 0 || offset_s % 60 != 0 || local_ms < contracts::min_datetime_ms
       || local_ms > contracts::max_datetime_ms)
     return us ? contracts::without_zero_microseconds(utc) : utc;
   auto text = contracts::without_zero_microseconds(
       contracts::microseconds_text(*us + offset_s * std::int64_t{1'000'000}));
+  // The sign replaces the final Z.
   text.back() = offset_s < 0 ? '-' : '+';
   // The offset is formatted as a time of 1970-01-01, of which we take HH:MM.
   return text + contracts::datetime_text(std::abs(offset_s) * 1000).substr(11, 5);
@@ -292,6 +299,7 @@ std::string local_datetime(const std::string& utc) {
 std::string time_text(std::int64_t ms) {
   if (ms <= 0 || ms > contracts::max_datetime_ms) return "-";
   const auto text = local_datetime(contracts::datetime_text(ms));
+  // `text` is like "2026-11-24T14:05:18.000+08:00". We leave out the T and the milliseconds.
   return text.substr(0, 10) + " " + text.substr(11, 8) + " "
          + (text.ends_with('Z') ? "UTC" : text.substr(23));
 }
@@ -308,6 +316,8 @@ progress::~progress() { finish(); }
 
 void progress::update(std::uint64_t done, std::string_view note) {
   const auto now = clock::now();
+  // A listener replaces all output. It gets the first update at once, without the delay that
+  // keeps short commands from showing a bar.
   if (listener_of_progress && (!drawn_ || now >= next_)) {
     drawn_ = true;
     next_ = now + std::chrono::milliseconds(100);

@@ -68,11 +68,13 @@ result<gateway> gateway_of(const std::filesystem::path& directory,
   gateway out{config.node, {}, directory};
   out.target.node = config.node;
   out.target.host = config.gateway.listen.host;
+  // A gateway that listens on all addresses is reached over loopback.
   if (out.target.host == "0.0.0.0") out.target.host = "127.0.0.1";
   if (out.target.host == "::") out.target.host = "::1";
   out.target.port = config.gateway.listen.port;
   out.target.tls = config.gateway.uses_tls();
-  // The certificate need not name the address at which this machine reaches its own node.
+  // The certificate need not name the address at which this machine reaches its own node. So we
+  // do not check its names, and accept exactly the certificate in the node's file.
   out.target.pinned_certificate = config.gateway.tls_certificate;
   TALLYMESH_TRY(auto signer, signer_of(where));
   out.target.signer = std::move(signer);
@@ -129,9 +131,12 @@ result<std::vector<std::string>> nodes_here(const std::filesystem::path& directo
   for (const auto& each : mesh->nodes)
     names.push_back(each.name);
   for (const auto& each : std::filesystem::directory_iterator(directory, ignored))
+    // Nodes that have joined later are not in genesis, so we find them by their directories.
     if (const std::string name = each.path().filename();
         is_name(name) && !mesh->index_of(name)) {
-      // A copy of a node's directory is not another node.
+      // A copy of a node's directory is not another node; its node.toml has the name of the
+      // original. A node whose node.toml cannot be loaded stays in the list, so that the
+      // command reports that error. Directories without a node.toml are removed below.
       const auto config = configs::load_node(each.path() / "node.toml");
       if (!config || config->node == name) names.push_back(name);
     }
@@ -203,6 +208,8 @@ result<gateway> find_gateway(const gateway_options& where) {
                               "account token "
                             + where.account + " --save --node HOST");
   }
+  // If no node has a saved token, we take the first node. `gateway_of` then uses --token, or
+  // says how to get a token.
   return gateway_of(mesh / (selected == names.end() ? names.front() : *selected), where);
 }
 

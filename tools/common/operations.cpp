@@ -33,6 +33,7 @@ result<void> add_assignments(json::object& arguments, const std::vector<std::str
 
 result<json::object> limit_arguments(const std::string& bytes_per_day,
                                      const std::string& gas_per_second) {
+  // An empty option is not sent. "none" is sent as 0, which stands for no limit.
   json::object limits;
   if (!bytes_per_day.empty()) {
     TALLYMESH_TRY(limits["bytes_per_day"],

@@ -35,8 +35,10 @@ fs::path config_file(const fs::path& node_directory) {
   return fs::weakly_canonical(fs::absolute(node_directory, code), code) / "node.toml";
 }
 
-// Checks name and config, because the pid may have been reused. The executable says nothing: it
-// can be a loader (tools/package/release). A process that we cannot signal is not ours.
+// Whether this process is the tallyd of the node. The pid file can be old, and its pid can have
+// been reused. So we check the name of the process, and look for the node's config among its
+// arguments. We do not check the executable, because a release can start tallyd through a
+// loader (tools/package/release). A process that we may not signal is not ours.
 bool is_tallyd_of(pid_t pid, const fs::path& node_directory) {
   std::string name;
   std::getline(std::ifstream(proc(pid, "comm")), name);
@@ -55,6 +57,7 @@ int open_process(pid_t pid) {
   return pidfd >= 0 ? pidfd : ::open(proc(pid, "").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 }
 
+// Tells the two kinds of handle from `open_process` apart: a pidfd is not a directory.
 bool is_pidfd(int handle) { return ::faccessat(handle, ".", F_OK, 0) != 0 && errno == ENOTDIR; }
 
 /// Whether the process of this directory in /proc has ended. A zombie counts only when its
@@ -81,6 +84,8 @@ std::optional<node_process> node_process::find(const fs::path& node_directory) {
   if (!text) return std::nullopt;
   pid_t pid = 0;
   std::from_chars(text->data(), text->data() + text->size(), pid);
+  // A damaged pid file must not lead us to the init process, nor to 0 or a negative number,
+  // which stand for groups of processes.
   if (pid <= 1) return std::nullopt;
   const int handle = open_process(pid);
   if (handle < 0) return std::nullopt;
@@ -133,7 +138,8 @@ bool node_process::wait_for_end(std::chrono::milliseconds limit) const {
     const int ready =
         ::poll(&waiting, 1, static_cast<int>(std::max<std::int64_t>(0, left.count())));
     if (ready > 0) {
-      // Takes the exit status if it was this process that started it.
+      // If we have started the node, it stays a zombie until we collect its exit status. For
+      // any other node, this call does nothing.
       ::waitpid(pid_, nullptr, WNOHANG);
       return true;
     }
@@ -172,6 +178,7 @@ std::string last_lines(const fs::path& file, std::size_t count) {
   std::string text{std::istreambuf_iterator<char>(in), {}};
   while (!text.empty() && text.back() == '\n')
     text.pop_back();
+  // `at` moves back to the line end before the first line that we return.
   std::size_t at = text.size();
   for (std::size_t i = 0; i < count && at != std::string::npos && at > 0; ++i)
     at = text.rfind('\n', at - 1);

@@ -70,7 +70,8 @@ static result<void> add_time_condition(client::parameters& out, const std::strin
   const auto digits = std::ranges::count_if(text, [](char c) { return c >= '0' && c <= '9'; });
   const bool is_day =
       time && time->civil.is_midnight() && digits <= 8 && text.find(':') == text.npos;
-  // Databases write "for ever" as the last day, which has no next one.
+  // "Up to this day" normally becomes "before the next day". But databases write "for ever" as
+  // 9999-12-31, which has no next day. For this day, we compare with its last microsecond.
   if (is_day && relation == "lte" && moment_of(text, 0) && !moment_of(text, 1)) {
     out.emplace_back(field + ".lte",
                      contracts::microseconds_text(contracts::max_datetime_ms * 1000 + 999));
@@ -105,6 +106,7 @@ result<client::parameters> table_view::conditions(const std::vector<std::string>
   return out;
 }
 
+// Nothing if the text has none of the forms of `time_option`.
 static std::optional<std::int64_t> time_in(const std::string& text) {
   const auto now = wall_clock();
   std::uint32_t count = 0;
@@ -122,6 +124,8 @@ static std::optional<std::int64_t> time_in(const std::string& text) {
 result<std::optional<std::int64_t>> time_option(std::string_view option,
                                                 const std::string& text) {
   const auto time_ms = time_in(text);
+  // The comparison is also false if `time_ms` is empty. So it refuses both an invalid text and
+  // a time before 1970.
   if (text.empty() || time_ms >= 0) return time_ms;
   return make_error(
       errc::bad_config,

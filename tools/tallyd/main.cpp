@@ -22,8 +22,8 @@
 #include <systemd/sd-daemon.h>
 #include <unistd.h>
 
-/// Options of jemalloc. Without its thread, memory that an idle thread has freed is never
-/// returned.
+/// Options of jemalloc. Without its background thread, memory that was freed by a thread which
+/// is now idle would never be returned to the system.
 extern "C" const char* const malloc_conf = "background_thread:true,max_background_threads:1";
 
 namespace tallymesh {
@@ -93,6 +93,7 @@ void start_logging(const configs::node_config& config) {
     sink = std::make_shared<spdlog::sinks::stderr_color_sink_mt>();
   else
     sink = std::make_shared<spdlog::sinks::basic_file_sink_mt>(config.log.file.string());
+  // All lines pass through the tap, from which `logs` of `tally shell` reads.
   const auto tap = std::make_shared<introspector::log_tap>(std::move(sink));
   introspector::install_log_tap(tap);
   auto logger = std::make_shared<spdlog::logger>(config.node, tap);
@@ -264,6 +265,8 @@ int run(configs::node_config config, const arguments& options) {
   caf::scoped_actor self(system);
   auto node = node::spawn_node(system, *context, node::tcp_links, host_of(**context));
   const bool has_joined = wait_for_signals(signals, options, node);
+  // After loading a checkpoint, the process goes on as a new tallyd (`start_again`). So systemd
+  // must not be told that the service stops.
   if (!has_joined) sd_notify(0, "STOPPING=1");
   spdlog::info(has_joined ? "the checkpoint is loaded; starting again"
                           : "stopping: answering waiting clients first");

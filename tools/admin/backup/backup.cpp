@@ -49,6 +49,8 @@ result<node_files> files_of(const locations& at, const std::string& node,
   TALLYMESH_TRY(const auto text, read_and_list(file));
   TALLYMESH_TRY(out.config, configs::parse_node(text, file, read_and_list));
   const auto& node_config = out.config;
+  // The parser has not read these files, only their paths. A setting that is not used has an
+  // empty path, which the next step removes.
   out.needed.insert({node_config.link_key_file, node_config.gateway.tokens_file,
                      node_config.gateway.tls_certificate, node_config.gateway.tls_key,
                      node_config.login.oidc.client_secret_file, node_config.login.oidc.ca_file,
@@ -150,6 +152,9 @@ static result<file_descriptor> claim_directory(const fs::path& directory) {
   file_descriptor lock(
       ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
   struct stat info {};
+  // We are about to empty this directory and to write private keys into it. One that a backup
+  // has made belongs to this user and is closed to all others, because the command sets its
+  // umask to 077. Any other directory, or a link, may have been planted.
   if (!lock || ::fstat(lock.get(), &info) != 0 || info.st_uid != ::geteuid()
       || (info.st_mode & 077) != 0)
     return make_error(errc::conflict,
@@ -169,10 +174,14 @@ result<manifest> create(const locations& at, const std::string& node,
     return make_error(errc::conflict, at.backup.string() + " exists; name a new directory");
   const auto unfinished = at.backup.string() + ".incomplete";
   TALLYMESH_TRY(const auto lock, claim_directory(unfinished));
+  // `work` is declared after `lock`, so a failed backup is removed while we still hold the
+  // lock. After the rename below, it finds nothing to remove.
   const work_directory work{unfinished};
   manifest manifest{node, files.config.mesh.chain.hex()};
   manifest.created_ms = wall_clock_ms();
   TALLYMESH_CHECK(copy_files(at, files, work.path, recipient, with_archive, manifest));
+  // A directory with a manifest counts as a complete backup, so all other files must be on disk
+  // before the manifest is written.
   TALLYMESH_CHECK(sync_file_system(work.path));
   TALLYMESH_CHECK(write_manifest(work.path, manifest, recipient));
   fs::rename(work.path, at.backup);

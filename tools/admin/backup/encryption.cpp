@@ -38,6 +38,8 @@ std::uint8_t tag_of_chunk(std::size_t clear_bytes) {
                                    : crypto_secretstream_xchacha20poly1305_TAG_MESSAGE;
 }
 
+// Opens the key of the file, and prepares `secrets.state` for the first chunk. Our keys are
+// Ed25519 keys, which can only sign, so they are first converted to their X25519 form.
 bool start_decryption(const encrypted_header& header, const signing_key& key,
                       stream_secrets& secrets) {
   std::uint8_t signing_public[crypto_sign_PUBLICKEYBYTES],

@@ -47,6 +47,8 @@ error damaged_file(const fs::path& file, std::string_view problem) {
 }
 
 fs::path normalized(const fs::path& path) {
+  // `lexically_normal` keeps a final slash, and leaves one for a final ".". So we always add
+  // one, and `parent_path` then removes only this slash.
   return (fs::absolute(path) / "").lexically_normal().parent_path();
 }
 
@@ -82,12 +84,15 @@ result<manifest> read_manifest(const fs::path& directory, const decryption_key& 
     return make_error(errc::forbidden,
                       directory.string()
                           + " is encrypted; name its private key with --decrypt-with FILE");
+  // The user expects an encrypted backup, and must learn that this one is not.
   if (key && fs::exists(directory / "manifest.json"))
     return make_error(errc::conflict,
                       directory.string()
                           + " is not encrypted; if you expect that, leave out --decrypt-with");
   const auto file = directory / (key ? encrypted_manifest : "manifest.json");
   const auto text = read_small_file(file, key);
+  // An encrypted manifest that exists but cannot be opened has a more exact error than the one
+  // below, such as that it needs another key.
   if (!text && key && fs::exists(file)) return text.error();
   if (!text)
     return make_error(errc::not_found, directory.string() + " is not a complete backup: "
@@ -114,6 +119,7 @@ result<manifest> read_manifest(const fs::path& directory, const decryption_key& 
     if (!name.starts_with("mesh/") && !name.starts_with("data/")
         && !name.starts_with("external/"))
       return damaged_file(path, "does not belong in a backup");
+    // The manifest has the sizes of the clear text, and an encrypted file is longer.
     if (!key && fs::file_size(path) != size) return damaged_file(path, "has the wrong size");
     manifest.files[name] = {size, text_at(entry, "blake2b")};
   }
@@ -173,7 +179,9 @@ result<std::string> read_small_file(const fs::path& file, const decryption_key& 
 result<checksum> write_file(std::istream& content, const fs::path& file,
                             const recipient_key& recipient,
                             const progress_handler& on_progress) {
-  // One sync of a whole store would hold up the syncs of a node on the same disk.
+  // If we synced a whole store at once, the syncs of a node on the same disk would have to wait
+  // for it. So we sync in small parts. A stream cannot sync, which is why the file is also
+  // opened as a descriptor.
   constexpr std::size_t max_unsynced_bytes = std::size_t{8} << 20;
   fs::create_directories(file.parent_path());
   std::ofstream out(file, std::ios::binary);
@@ -184,6 +192,7 @@ result<checksum> write_file(std::istream& content, const fs::path& file,
   };
   running_checksum sum;
   std::size_t unsynced_bytes = 0;
+  // With a recipient, `encrypt` has already written each piece that it passes to us.
   const auto add = [&](bytes_view piece) -> result<void> {
     if (!recipient && !(out << as_text(piece)).flush()) return unwritable();
     sum.add(piece);

@@ -58,6 +58,8 @@ public:
     TALLYMESH_CHECK(check_target());
     TALLYMESH_CHECK(choose_files());
     const auto unfinished = node_.data / "restore.incomplete";
+    // `check_target` has found the data directory empty. So if this directory exists now,
+    // another restore has just begun, and `work` must not remove its files.
     if (!fs::create_directories(unfinished)) return not_empty();
     const work_directory work{unfinished};
     TALLYMESH_CHECK(
@@ -137,7 +139,10 @@ private:
     return {};
   }
 
-  /// The paths come from the backup, so they must not reach other nodes or any vote log.
+  /// Whether the restore may create this file of the configuration. Its path comes from the
+  /// backup, which may be forged. We allow the directory of the node, except for its data
+  /// directory, which has the vote log. Elsewhere in the mesh directory, we allow shared files
+  /// such as genesis.toml, but nothing that belongs to another node or would create one.
   bool may_write(const fs::path& file) const {
     if (!is_inside(file, at_.mesh) || is_inside(file, node_.data)) return false;
     if (is_inside(file, home_)) return true;
@@ -155,6 +160,8 @@ private:
     needed_files.erase(node_.vote_key_mark); // its count is out of date
     for (const auto& each : node_.optional)
       if (manifest_.files.contains(at_.name_of(each))) needed_files.insert(each);
+    // node.toml does not name the saved tokens, so we find them in the manifest. Only those
+    // that were directly in the directory of the node count.
     for (const auto& each : manifest_.files)
       if (const auto file = home_ / fs::path(each.first).filename();
           file.extension() == ".token" && at_.name_of(file) == each.first)
@@ -176,6 +183,8 @@ private:
       } else if (may_write(file)) {
         missing_.push_back(file);
       } else {
+        // The operator cannot copy a file out of an encrypted backup, so `install` leaves a
+        // decrypted copy.
         if (key_) to_copy_by_hand_.push_back(name);
         notes_.push_back("Not restored: " + file.string() + ". Check this path, then copy "
                          + ((key_ ? decrypted_directory() : at_.backup) / name).string()

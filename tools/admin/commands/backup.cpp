@@ -32,6 +32,7 @@ struct backup_options {
 };
 
 result<std::string> node_to_back_up(const backup_options& options) {
+  // `nodes_here` leaves out retired nodes, but one that is named can still be backed up.
   if (is_name(options.node) && exists(std::filesystem::path(options.mesh) / options.node))
     return options.node;
   TALLYMESH_TRY(const auto here, nodes_here(options.mesh));

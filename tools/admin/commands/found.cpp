@@ -103,6 +103,7 @@ struct founding {
       mesh.parties.push_back({.name = each.name,
                               .role = contracts::node_role::none,
                               .host = mesh.index_of(each.host)});
+    // Rights can name the first account of a party, so these must exist, too.
     for (node_index number = 0; number < mesh.parties.size(); ++number)
       mesh.put_account(number, membership::first_account, {});
     auto entries = contracts::builtin_entries();
@@ -146,6 +147,7 @@ struct founding {
 };
 
 result<void> check_founder_count(std::size_t count) {
+  // Two or three voters would tolerate no fault (S19.3). A single one is for development.
   if (count == 1 || (count >= 4 && count <= limits::max_nodes)) return {};
   return make_error(
       errc::bad_config,
@@ -380,6 +382,8 @@ result<void> add_hosted_party(mesh_plan& plan, const membership::party_entry& en
     return entry.invalid("another party or node has the name " + entry.name);
   if (!is_node(entry.host))
     return entry.invalid("the host " + entry.host + " is not a node of the mesh");
+  // Nodes and parties share one list of numbers (S19.1), in which we leave room for the largest
+  // set of voters.
   if (constexpr auto max = limits::max_members - limits::max_nodes; plan.parties.size() == max)
     return entry.invalid(fmt::format("a mesh can begin with at most {} hosted parties", max));
   plan.parties.push_back({entry.name, *entry.tier, entry.host, entry.key});
@@ -473,12 +477,14 @@ result<std::string> configure_gateway(const fs::path& directory,
       set("gateway", "tls_certificate", toml_quoted(certificate));
       set("gateway", "tls_key", toml_quoted("gateway.key"));
     }
+    // A certificate under another name is the operator's own, and we leave it alone.
     if (certificate == "gateway.pem") {
       TALLYMESH_CHECK(provide_certificate(directory, address.host));
     }
   }
   if (gateway != listened) set("gateway", "listen", toml_quoted(gateway.to_text()));
   TALLYMESH_CHECK(configs::replace_file(file, config));
+  // The URL is for clients, which cannot connect to "all addresses".
   if (!address.is_loopback()) gateway.host = address.host;
   return (certificate.empty() ? "http://" : "https://") + gateway.to_text();
 }

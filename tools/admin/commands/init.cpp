@@ -101,10 +101,12 @@ result<void> place_on_one_host(const init_options& options, std::vector<planned_
     return make_error(errc::bad_config,
                       "--host has " + host
                           + ", expected an address at which the others reach the host");
+  // Only a whole endpoint can be checked, so we add any port.
   if (!configs::endpoint::from_text(configs::endpoint{host, 1}.to_text()))
     return make_error(errc::bad_config,
                       "--host has " + configs::in_quotes(host)
                           + ", expected a host name or an address, without a port");
+  // Each node needs a port for its link, and one for its gateway.
   TALLYMESH_TRY(auto ports, membership::find_free_ports(2 * nodes.size()));
   for (auto& each : nodes) {
     each.host = host;
@@ -151,7 +153,8 @@ result<std::vector<planned_node>> make_mesh(const init_options& options) {
   return nodes;
 }
 
-/// Removes what a failed `init` has created.
+/// Removes what a failed `init` has created. If the directory `existed`, it was empty
+/// (`refuse_existing`), so all that is in it now is ours.
 void remove_partial_mesh(const fs::path& directory, bool existed) {
   std::error_code ignored;
   if (!existed)

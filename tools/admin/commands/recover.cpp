@@ -124,6 +124,8 @@ public:
     std::ranges::sort(statements_, {}, [](const auto& each) { return each.author.number; });
     TALLYMESH_TRY(history, recovery::max_history(statements_, mesh.first_voter_set(),
                                                  mesh.chain, mesh.recoveries));
+    // Follow the handovers from genesis to the latest epoch, which is the one that the plan
+    // ends.
     recovery::last_epoch last{mesh.first_voter_set(), genesis_block(mesh.domain()), {}, {}};
     for (const auto& each : history) {
       last.earlier.push_back(std::exchange(last.members, each.next));
@@ -140,6 +142,7 @@ public:
         names.push_back(each.name);
       }
     is_majority_ = 2 * voters_.size() > last.members.voters.size();
+    // S30.4: the plan replaces earlier recoveries in genesis that are not on its chain.
     for (const auto& each : mesh.recoveries)
       if (each.block->id != plan().block->id && departs_from(history, *each.block))
         replaced_.push_back(each.fingerprint());
@@ -324,6 +327,8 @@ result<exit_code> accept_recovery(const invocation& args, const recover_options&
     proposed.examine_node(node);
   const auto& plan = proposed.plan();
   if (!args.json()) proposed.print();
+  // Only the last accepted plan can be accepted again. An earlier one would take the nodes back
+  // behind the later recovery.
   if (mesh.has_accepted(plan) && mesh.accepted_plans.back() != plan.block->id)
     return make_error(errc::conflict, genesis_file.string()
                                           + " already has this plan and a later one; use the "
@@ -336,6 +341,7 @@ result<exit_code> accept_recovery(const invocation& args, const recover_options&
       TALLYMESH_CHECK(node.install(proposed.computed, proposed.history));
     TALLYMESH_CHECK(configs::add_recovery(genesis_file, plan));
     for (const auto& node : nodes) {
+      // A node.toml can name another copy of genesis than that of the mesh directory.
       TALLYMESH_CHECK(configs::add_recovery(node.config().genesis_file, plan));
       TALLYMESH_CHECK(node.finish());
     }

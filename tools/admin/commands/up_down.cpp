@@ -74,7 +74,8 @@ result<void> wait_ready(starting_node& node, std::chrono::steady_clock::time_poi
   std::optional slow_at = std::chrono::steady_clock::now() + std::chrono::seconds(3);
   const auto left =
       std::chrono::duration_cast<milliseconds>(end - std::chrono::steady_clock::now());
-  // Wait for the process to exit, and check in between whether it is ready.
+  // We wait for either of two events: the node becomes ready, or its process ends. The pause
+  // between two polls is that of `wait_for_end`, so `poll_until` needs none.
   poll_until(left, milliseconds(0), [&] {
     node.ready = answers_ready(node.at);
     ended = !node.ready && node.process->wait_for_end(milliseconds(50));
@@ -101,6 +102,8 @@ result<void> wait_ready(starting_node& node, std::chrono::steady_clock::time_poi
 exit_code run_up(const process_options& options, const invocation& args) {
   auto gateways = selected_gateways(options, with_retired::no);
   if (!gateways) return report(gateways.error());
+  // All nodes are started before we wait for the first, because a new node becomes ready only
+  // when enough others run.
   std::vector<starting_node> all;
   for (auto& each : *gateways) {
     auto& node = all.emplace_back(starting_node{

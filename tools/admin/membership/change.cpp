@@ -175,8 +175,9 @@ result<bool> node_change::vote(std::string_view action, const json::object& argu
   for (const auto& voter_gateway : voters) {
     client::connection voter(voter_gateway.target);
     TALLYMESH_TRY(const auto receipt, perform(voter, {"mesh", std::string(action), arguments}));
-    if (receipt.detail == "same_budget" || receipt.detail == "given_up")
-      return true; // the command was repeated
+    // These two refusals say that the mesh has decided the same already, so the change is in
+    // force.
+    if (receipt.detail == "same_budget" || receipt.detail == "given_up") return true;
     if (!receipt.ok) return end("refused", refusal_in(action, receipt));
     const auto count = count_in(receipt);
     report_["votes"] = number_at(count, "votes");

@@ -98,6 +98,9 @@ public:
     TALLYMESH_TRY(auto invitation,
                   invitation_for(options_.observer ? "observer" : "voter",
                                  tier_or(options_, host.empty() ? default_tier : party->tier)));
+    // A name is free for a new node if no party has it, or if it is that of a hosted party
+    // which has no node now. Otherwise the plan is refused, unless the mesh has the key of our
+    // invitation, which means that the command is being repeated.
     const bool is_new = !is_known || (!host.empty() && (role().empty() || role() == "retired"));
     const bool votes = invitation.purpose == "voter";
     const auto make_plan = [&] {
@@ -124,6 +127,9 @@ public:
         out.refusal =
             "these stopped candidates would become voters, too; start or remove them first: "
             + joined(stopped);
+      // If the mesh has our key already, an earlier run was decided. It must have been for the
+      // same node as this one. The role differs if we ask for a voter and it is an observer, or
+      // the reverse.
       const bool is_admitted_as_observer = role() == "invited" || role() == "observer";
       const bool has_other_role = votes == is_admitted_as_observer;
       if (has_key_of(invitation)
@@ -145,6 +151,8 @@ public:
             admit(invitation, "add_node", {{"tier", invitation.tier}, {"observer", !votes}});
         !done || !*done)
       return done;
+    // S19.3: a mesh of one voter cannot grow to two or three, so no new epoch begins until
+    // there are enough candidates. We say so instead of waiting for it.
     const auto planned =
         now().voters() + std::ranges::count_if(now().nodes(), [](const auto& each) {
           return each.role == "candidate";
@@ -192,6 +200,7 @@ public:
   }
 
   result<bool> remove() {
+    // `is_member` refuses a retired node, but a repeated command must still finish its removal.
     if (role() != "retired" && !is_member()) return false;
     const auto encryption = [&] {
       return with_sole_keys(
@@ -236,6 +245,8 @@ public:
   }
 
   result<bool> give_up_history() {
+    // For this command, `name_` has the argument HEIGHT. With up to 18 digits, it fits into 64
+    // bits.
     if (!configs::is_digits(name_) || name_.size() > 18 || std::stoll(name_) == 0)
       return make_error(errc::malformed, "the height is " + configs::in_quotes(name_)
                                              + ", expected the one that `why` names");
@@ -274,6 +285,8 @@ public:
     const auto make_plan = [&] {
       plan out{fmt::format("move {} from {} to {}", name_, from, to), now().voters(),
                now().alive()};
+      // The node is away while it moves, so the others must be a quorum. A single voter could
+      // never meet this, and may move anyway.
       if (now().voters() > 1 && others_alive() < now().answer.quorum)
         out.refusal = "the mesh would have no quorum while " + name_
                       + " moves; start the missing voters first";
@@ -320,8 +333,11 @@ private:
     return options_.where.url.empty() && exists(directory_ / "node.toml");
   }
 
-  /// Whether the node's row in mesh.members has a value in this field. Also true if the row
-  /// cannot be read.
+  /// Whether the node's row in mesh.members has a value in this field. The field `offered` has
+  /// the vote key that the node has offered for the next epoch. `rekeyed` is set from the
+  /// decision on a new link key until an epoch with a new vote key is sealed. If the row cannot
+  /// be read, the result is true, which is the cautious answer: callers then count a candidate,
+  /// or keep waiting.
   bool has_field(const std::string& node, const char* field) {
     const auto row = find_fields(client(), "mesh.members", {node});
     const auto* found = row && *row ? member(**row, field) : nullptr;
@@ -391,6 +407,7 @@ private:
     if (const auto blocks = subject().last_copy) {
       const auto loss = fmt::format("no other voter is known to hold the blocks {} to {}",
                                     blocks->first, blocks->last);
+      // Only the removal of a voter that is not decided yet can still be refused for this.
       if (options_.force || role() != "voter")
         out.warning = loss + "; keep " + name_ + "'s data directory and archive";
       else
@@ -424,6 +441,9 @@ private:
         && (purpose != "rekey" || is_prepared(directory_) || has_field(name_, "rekeyed")))
       return earlier;
     invitation invitation{"", purpose, name_, tier, options_.address};
+    // Without --address: a node whose directory is not here gets a new one, which needs an
+    // address, so we take the one that the mesh knows. A new node gets a free port on the host
+    // of the node that has answered us.
     if (invitation.address.empty() && !is_here()) invitation.address = subject().address;
     if (invitation.address.empty() && purpose != "rekey") {
       TALLYMESH_TRY(const auto ports, find_free_ports(1));
@@ -528,6 +548,8 @@ private:
     if (started_ && !node_process::find(directory_))
       return name_ + ", which has stopped; see " + log_file(directory_).string();
     if (!node.up) return name_ + " to start at " + node.address;
+    // An observer works as soon as it is connected. A voter must vote with its new key. The
+    // mark `rekeyed` is removed at the sealing, so we also wait for the sealed epoch to begin.
     if (role() != "observer"
         && (!node.votes || has_field(name_, "rekeyed") || now().answer.sealed)) {
       if (node.lag > 0)
@@ -551,6 +573,7 @@ private:
     const auto arrived = std::ranges::count_if(
         now().nodes(), [&](const auto& x) { return is_voter(x) && x.epoch > last; });
     const auto needed = now().voters() - faulty_of(now().voters());
+    // A node without a last epoch has never voted, so nobody needs a finalization from it.
     if (last == 0 || arrived >= needed) return "";
     return fmt::format("{} more voters to begin epoch {}; keep {} running", needed - arrived,
                        last + 1, name_);
@@ -587,6 +610,7 @@ result<std::string> prepare_gateway(const change_options& options, const invitat
   const auto directory = fs::path(options.where.mesh) / own.node;
   const auto address = configs::endpoint::from_text(own.address);
   const auto chosen = static_cast<std::uint16_t>(options.gateway_port);
+  // Only a new node has `next_config`. The gateway of an existing node stays as it is.
   if (!address || !exists(directory / next_config)) return "";
   if (chosen == 0 && (address->is_loopback() || own.address == earlier)) return "";
   return configure_gateway(directory, own, chosen, earlier);

@@ -193,6 +193,8 @@ public:
     for (const auto& open : present_.changes) {
       TALLYMESH_TRY(const auto digest, digest_of(open.parties));
       if (digest.starts_with(options_.list)) return decide(open.parties);
+      // The node labels this list with the digest that the user has named, but its entries have
+      // another one.
       if (open.list.starts_with(options_.list))
         return make_error(errc::damaged, now().answer.node
                                              + " shows other changes than those of this list; "
@@ -212,6 +214,7 @@ private:
           fmt::format("{} parties would change, but one vote can change {}; split "
                       "them, and vote on each part",
                       changes.size(), contracts::parties::max_at_once));
+    // The contract demands this order, so that the same changes always have the same digest.
     std::ranges::sort(changes, {}, &list_entry::name);
     return decide(changes);
   }
@@ -307,6 +310,8 @@ result<gateway> gateway_of_host(gateway_options where, const api::party_list& al
                                             "node budget` and `tally account token`");
   if (!where.node.empty() && where.node != party->host)
     return make_error(errc::forbidden, "the host of " + name + " is " + *party->host);
+  // Each node has its own saved token of `admin`, and we need that of the host. A token from
+  // --token is used at the node that the user has chosen.
   if (where.token.empty()) where.node = *party->host;
   auto host = find_gateway(where);
   if (!host)
@@ -348,7 +353,8 @@ result<std::vector<std::string>> parties_without_token(const gateway_options& wh
   return names;
 }
 
-/// A new token ends the former one, so a saved one is replaced also without --save.
+/// Creates the token of the party's `admin`. This makes the former token invalid. So if that
+/// one is saved in the mesh directory, we replace the file even without --save.
 result<api::new_token> create_token(const gateway& host, const std::string& party, bool save) {
   if (save && (host.directory.empty() || ::access(host.directory.c_str(), W_OK) != 0))
     return make_error(errc::bad_config, "--save needs a mesh directory that you can write");

@@ -84,6 +84,8 @@ result<std::vector<party_entry>> read_party_table(const std::string& file) {
 result<party_entry> parse_hosted_party(std::string_view text) {
   const auto origin = "--party " + configs::in_quotes(text);
   const auto colon = text.find(':'), at = text.find('@');
+  // `colon > at` is also true if there is no colon. A party that names itself as its host is
+  // refused here, because `make_party_entry` would take it for a node.
   if (at == text.npos || colon > at || at + 1 == text.size()
       || text.substr(0, colon) == text.substr(at + 1))
     return make_error(errc::bad_config,

@@ -121,6 +121,8 @@ result<exit_code> check_upgrade(const gateway_options& where, const invocation& 
   auto clients = clients_of(gateways);
   const auto statuses = ask_all(clients, &client::connection::status);
   json::array checked;
+  // Nodes restart one at a time, so the mesh must be able to spare a voter. One with so few
+  // voters that it never can is ready if all of them run; its writes then pause.
   bool ready = now.alive() > now.answer.quorum || now.missing().empty();
   for (std::size_t i = 0; i < gateways.size(); ++i) {
     checked.push_back(check_takeover(gateways[i], statuses[i], now));
@@ -153,6 +155,8 @@ plan plan_upgrade(const overview& now, const vm_id& vm, bool force) {
                           "stores, and cannot go back to an earlier release",
                           in_force, version);
   const auto& next = now.answer.upgrade;
+  // The mesh reports an upgrade as soon as one node supports the next version. Without that
+  // report, all nodes lack it.
   const auto lacking = next ? next->waits_for : now.members();
   if (version != in_force + 1)
     out.refusal = fmt::format("after version {}, only {} can follow", in_force, in_force + 1);
@@ -174,16 +178,20 @@ result<exit_code> select_version(const upgrade_options& options, const invocatio
                       fmt::format("--to is {}, but release {} supports mesh versions up to {}; "
                                   "run the tally of the new release",
                                   options.version, release.name, release.newest));
+  // Mesh versions count from 1.
   const auto& vm = contracts::carried_vms().at(options.version - 1);
   node_change change(options.change, args);
   TALLYMESH_CHECK(change.connect());
   const auto& now = change.now();
   if (!change.show_plan([&] { return plan_upgrade(now, vm, options.change.force); }))
     return change.code();
+  // `mesh_version` is that of the present epoch, but `vm` changes as soon as the next epoch is
+  // sealed. So if only `vm` differs, the user asks too late to keep the present version.
   if (now.answer.vm != vm.version && now.answer.mesh_version == vm.number()) {
     change.end("refused", "the next version is sealed, and can no longer be taken back");
     return change.code();
   }
+  // A repeated command does not vote if the mesh has selected this version already.
   if (now.answer.next_vm.value_or(now.answer.vm) != vm.version) {
     TALLYMESH_TRY(const auto decided, change.vote("upgrade_vm", {{"version", vm.version},
                                                                  {"prices", vm.prices.hex()}}));

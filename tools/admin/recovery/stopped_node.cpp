@@ -20,7 +20,10 @@ result<stopped_node> stopped_node::open(configs::node_config config) {
                                           + " is running; stop it first with `tally down` or "
                                             "`systemctl stop`");
   TALLYMESH_TRY(auto link_key, signing_key::load(config.link_key_file));
-  TALLYMESH_CHECK(node::must_bootstrap(config)); // before a missing ledger is created
+  // Opening a missing ledger creates an empty one, which the node would later take for its
+  // data. This call leaves a mark in that case, so that the node bootstraps (S16.7). We do not
+  // need its answer.
+  TALLYMESH_CHECK(node::must_bootstrap(config));
   const auto data = config.data_directory;
   const auto domain = config.mesh.domain();
   const auto version = config.mesh.vm.number();
@@ -41,6 +44,7 @@ voter_set stopped_node::members() const {
 
 bool stopped_node::has_key_for(const recovery_plan& plan) const {
   const auto& next = plan.terms.next;
+  // A node needs no key of the plan if it is not among its voters, or is in a later epoch.
   const auto* local_voter = next.find(config_.self);
   return !local_voter || epoch() > next.epoch
          || node::vote_keys(config_).has(next.epoch, local_voter->vote_key);
@@ -53,6 +57,8 @@ const recovery_plan* stopped_node::awaited_plan() const {
   return epoch() < next.epoch && next.find(config_.self) && has_key_for(plan) ? &plan : nullptr;
 }
 
+// Opening the log finds out whether votes are lost, and destroys the vote keys if so (S16.2).
+// Such a node may also lack blocks, so it must bootstrap at its next start (S16.7).
 result<std::unique_ptr<storage::vote_log>> stopped_node::open_vote_log() const {
   TALLYMESH_TRY(auto votes, node::open_votes(config_, epoch(), std::nullopt, head_.height > 0));
   if (!votes.lost.empty()) TALLYMESH_CHECK(node::require_bootstrap(config_));
@@ -151,6 +157,8 @@ result<statement> stopped_node::prepare(const std::string& address, bool renews_
                 .epoch = epoch(),
                 .height = head_.height,
                 .cut = head_.full_cut};
+  // The vote log must be opened before this. If it is an old copy, opening it has destroyed the
+  // keys, and the node is not taken for intact.
   TALLYMESH_TRY(out.is_intact, give_up_vote_keys());
   if (renews_key || !exists(prepared_key_file_))
     TALLYMESH_CHECK(configs::replace_file(prepared_key_file_,
@@ -169,6 +177,8 @@ result<statement> stopped_node::prepare(const std::string& address, bool renews_
   TALLYMESH_CHECK(add_ledger(out));
   TALLYMESH_CHECK(add_votes(out, *votes));
   const auto file = sign_statement(out, link_key_);
+  // The other operators must be able to read the statement, which has limits of size. We find
+  // out here, where the operator can still do something about it.
   if (const auto readable = open_statement(file); !readable)
     return make_error(readable.error().code,
                       config_.node + " would write " + readable.error().context
@@ -240,6 +250,8 @@ result<void> stopped_node::check(const recovery::computed_plan& computed,
               "them up, move "
             + config_.data_directory.string() + " away and accept again");
   }
+  // A voter of the plan needs the key that `prepare` has made. A repeated `accept` does not,
+  // because `finish` has removed that file after genesis got the plan.
   if (plan.terms.next.find(config_.self) && !prepared_key_in(plan)
       && !config_.mesh.has_accepted(plan))
     return make_error(
@@ -261,6 +273,8 @@ result<void> stopped_node::install(const recovery::computed_plan& computed,
 
   node::vote_keys keys(config_);
   const auto key = prepared_key_in(plan);
+  // A voter without a prepared key repeats an `accept` that has finished. Its keys must stay,
+  // because they include the only copy of its key of the plan.
   if (key || !plan.terms.next.find(config_.self)) TALLYMESH_CHECK(keys.destroy_all());
   if (key) TALLYMESH_CHECK(keys.add(last_epoch + 1, *key));
 

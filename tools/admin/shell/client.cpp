@@ -93,10 +93,13 @@ struct mesh_client::shared_state {
                       /*is_link_lost=*/false);
     const auto at = open.find(head->number);
     if (at == open.end() || at->second.node != sender) return;
+    // A question that is no stream ends with its first answer, whatever the node says.
     const bool last = head->last || !at->second.is_stream;
     auto& queue = answers[head->number];
     const bool has_room =
         queue.size() < max_waiting && waiting_bytes + raw->size() <= max_waiting_bytes;
+    // Without room, an answer in the middle of a stream is dropped. The last one is replaced by
+    // a failure, because the reader must learn that the question has ended.
     if (!has_room && !last) return;
     if (has_room) {
       waiting_bytes += raw->size();
@@ -257,6 +260,8 @@ std::optional<received_answer> mesh_client::next(std::uint32_t number, milliseco
   auto read = introspection::open_answer(*first.frame);
   if (!read)
     return received_answer{{number, ended, "invalid answer: " + read.error().context, {}}};
+  // We decide which answer is the last, not the node. A reader that trusted the node's flag
+  // could wait for an answer that `frame` will never queue.
   read->last = ended;
   return received_answer{std::move(*read)};
 }
@@ -272,6 +277,7 @@ void mesh_client::end(node_index node, std::uint32_t number) {
   (void)ask(node, introspection::topic::stop, to_map(introspection::stop_arguments{number}));
 }
 
+// A failure while the link is `up` counts as a refusal by the node.
 static result<value_map> outcome(std::optional<received_answer> response, bool up) {
   if (!response)
     return make_error(errc::unavailable, "timeout: the node hangs or is overloaded");

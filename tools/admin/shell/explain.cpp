@@ -149,6 +149,10 @@ bool all_the_same(const row_reports& pages) {
          && have_same(pages, &rows_report::count);
 }
 
+// Compares one table between nodes, page by page. It first asks for one digest of each page. If
+// these differ, the cause can be a block that only some nodes have executed, so it asks for the
+// digest and height of each row (tables.hpp). Nodes give those only to the role control; for
+// the role read, see `compare_hidden`.
 class table_comparer {
 public:
   table_comparer(shell_session& session, std::vector<node_index> nodes, std::string table,
@@ -156,7 +160,8 @@ public:
       : session_(session), nodes_(std::move(nodes)), table_(std::move(table)), end_(end) {}
 
   void run(comparison_of_tables& out) {
-    // The salt prevents guessing row contents from digests.
+    // With a new salt for each comparison, the digests that we print cannot be compared with
+    // any others, for example with those of guessed rows.
     arguments_ = {.table = table_, .limit = page_rows, .salt = random_salt()};
     for (bytes after;;) {
       if (std::chrono::steady_clock::now() > end_)
@@ -168,6 +173,8 @@ public:
       if (std::any_of(answers.begin(), answers.end(),
                       [](const auto& each) { return each->hidden; }))
         return compare_hidden(out);
+      // `next` is the key after which the next page begins. It stays empty at the end of the
+      // table, which a page that is not full shows.
       std::optional<bytes> next;
       if (all_the_same(answers)) {
         if (answers[0]->count >= page_rows) next = answers[0]->last;
@@ -183,8 +190,9 @@ public:
 private:
   static constexpr std::int64_t page_rows = 500;
 
-  /// If a node shows no keys, whole pages are compared, which requires that the table does not
-  /// change.
+  /// If a node shows no keys, we have only the digests of whole pages, and cannot tell a newer
+  /// row from a wrong one. So all nodes must stay at the same height during the comparison. We
+  /// also ask all of them to hide their keys, because hidden digests have another salt.
   void compare_hidden(comparison_of_tables& out) {
     constexpr int tries = 3;
     arguments_.rows = false;
@@ -240,6 +248,7 @@ private:
       by_content[content].push_back(name);
       difference.holds.emplace_back(name, to_hex(content).substr(0, 8));
     }
+    // A node is the odd one only if all others, at least two, agree with each other.
     for (const auto& [content, nodes] : by_content)
       if (nodes.size() == 1 && answers.size() > 2 && by_content.size() == 2)
         difference.odd = nodes.front();
@@ -262,7 +271,8 @@ private:
       }
     return true;
   }
-  /// Compares row by row. False when finished.
+  /// Compares the present page row by row. Returns false if the comparison ends here, with a
+  /// difference or a failure. Otherwise it sets `next`, as in `run`.
   bool narrow_difference(std::optional<bytes>& next, comparison_of_tables& out) {
     arguments_.rows = true;
     const auto answers = session_.client.ask_all<rows_report>(nodes_, to_map(arguments_));
@@ -299,6 +309,7 @@ comparison_of_tables compare_tables(shell_session& session,
   std::vector<node_index> nodes;
   std::set<std::string> tables;
   for (std::size_t i = 0; i < facts.size(); ++i) {
+    // `block` is empty if the node has not answered the question about its ledger.
     if (!facts[i].reachable || facts[i].ledger.block.empty()) continue;
     nodes.push_back(session.everyone[i]);
     for (const auto& each : facts[i].ledger.tables)

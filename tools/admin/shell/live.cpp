@@ -250,6 +250,8 @@ std::string top_page(shell_session& session, const std::string& sort, const tree
 void draw(const std::string& page) {
   const auto lines = size_of_screen().lines;
   std::size_t end = 0, drawn = 0;
+  // `lines` is 0 if the size is unknown. We keep two lines free, for the status line below and
+  // a margin.
   while (end < page.size() && (lines == 0 || drawn + 2 < lines)) {
     end = std::min(page.find('\n', end), page.size() - 1) + 1;
     ++drawn;
@@ -268,10 +270,12 @@ bool live_top(shell_session& session, const words& command_words) {
   if (!args.empty() || !is_sort_key(sort))
     return fail("usage: top [--sort mailbox|time|rate|restarts|name] [--times N]");
   const bool screen = session.terminal && !session.json;
+  // On a terminal, `top` runs until the user quits. For a script, it prints one page.
   std::size_t times = screen ? SIZE_MAX : 1;
   if (times_text)
     times = static_cast<std::size_t>(std::strtoul(times_text->c_str(), nullptr, 10));
   const live_mode keys;
+  // Rates are differences of counters, so the first page needs a sample before it.
   auto before = session.client.ask_all<tree_report>(session.selected_nodes);
   auto sampled_at = steady::now();
   for (std::size_t i = 0; i < times; ++i) {

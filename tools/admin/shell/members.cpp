@@ -7,6 +7,8 @@ namespace tallymesh::tally {
 
 bool shell_members::set(node_index number, const std::string& name, std::string_view address,
                         const public_key& key) {
+  // The position in `mesh.nodes` is the number of the node. The numbers between belong to
+  // hosted parties or to nodes that we do not know yet, and get placeholders.
   while (mesh.nodes.size() <= number)
     mesh.nodes.push_back({"#" + std::to_string(mesh.nodes.size())});
   auto& node = mesh.nodes[number];
@@ -31,6 +33,8 @@ void shell_members::read_files(const std::filesystem::path& directory) {
     set(each.number, each.name, each.address, each.link_key);
     present.insert(each.number);
   }
+  // The directory of a local node overrides the epochs, because its key or address can be
+  // newer. A local node that is not in the newest voter set is taken to have no vote.
   for (const auto& each : local) {
     const auto key = signing_key::load(each.link_key_file);
     if (!key) continue;
@@ -64,7 +68,8 @@ bool shell_members::ask_nodes(mesh_client& client, const std::string& node_name)
              || (is_name(member.name) && public_key::from_hex(member.link_key));
     };
     const auto is_voter = [](const member_report& member) { return member.role == "voter"; };
-    // A shorter list is from a node that is catching up.
+    // Numbers are never removed, so a list that is shorter than ours is from a node that is
+    // catching up. The other checks refuse lists that only a faulty node would send.
     if (support <= best || all.size() < mesh.nodes.size() || all.size() > limits::max_members
         || !std::ranges::all_of(all, is_valid) || std::ranges::none_of(all, is_voter))
       continue;
@@ -82,6 +87,8 @@ bool shell_members::ask_nodes(mesh_client& client, const std::string& node_name)
       without_vote.erase(i);
     else
       without_vote.insert(i);
+    // We connect to voters and observers, and to a node in any other role only if the user has
+    // selected it.
     if (votes || role == "observer" || name == node_name) {
       const bool is_new = present.insert(i).second;
       changed |= is_new || differs;

@@ -61,6 +61,9 @@ fitted_table fit(std::vector<column> columns, std::vector<std::vector<cell>> row
                  std::size_t width) {
   const auto widths = widths_of(columns, rows);
   auto shown = columns.size();
+  // Drop columns from the right until the table fits, or until it is enough to shorten the last
+  // one. A column that is aligned right has numbers, which would be wrong if shortened. A
+  // `width` of 0 means that there is no terminal.
   while (width > 0 && shown > 1 && total(widths, shown) > width) {
     const auto before = total(widths, shown - 1) + column_gap;
     if (!columns[shown - 1].right && before + min_column_width <= width) {

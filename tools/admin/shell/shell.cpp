@@ -134,6 +134,7 @@ exit_code run_shell(const shell_options& options, const invocation& args) {
   const bool is_directory = fs::is_directory(where, failed);
   shell_members members{*mesh};
   members.read_files(is_directory ? where : where.parent_path());
+  // Whoever names a key wants to act with that one alone, so no link key vouches for it.
   const auto member_key = options.key.empty() ? members.member_key : std::nullopt;
   const auto key = key_of(options, member_key.has_value());
   if (!key) return report(key.error());
@@ -148,6 +149,7 @@ exit_code run_shell(const shell_options& options, const invocation& args) {
   // organisation.
   const bool takes_local = options.node.empty() && !options.all && !members.local_nodes.empty();
   const auto node = takes_local ? members.local_nodes.front() : options.node;
+  // The local files can be out of date. If the nodes report other members, we connect again.
   if (members.ask_nodes(*client, node)) connect();
   auto chosen = select_nodes(options, node, members);
   if (!chosen) return report(chosen.error());

@@ -111,6 +111,7 @@ std::string histogram_line(std::span<const std::int64_t> buckets) {
 }
 
 /// The quantile `share` of a histogram, as the upper bound of its bucket in microseconds.
+/// Bucket b counts the durations below 2^b us (meter.hpp).
 std::int64_t quantile_us(std::span<const std::int64_t> buckets, double share) {
   std::int64_t all = 0, seen = 0;
   for (const auto count : buckets)
@@ -180,6 +181,8 @@ void print_actors(std::ostream& out, shell_session& session, const tree_report& 
   for (const auto& listed : tree.actors) {
     session.remember_actor(listed.name);
     row actor{line_of(listed), 0, 0};
+    // Without an earlier sample, the rates are averages since the start of the actor. With one,
+    // a counter can have gone down because the actor has restarted, and we show 0.
     const auto age = static_cast<double>(tree.now_ms - listed.since_ms) / 1000;
     const auto interval_s = before != nullptr ? seconds : std::max(age, 0.001);
     const auto [handled, busy] = earlier[listed.name];
@@ -259,6 +262,9 @@ bool show_tree(shell_session& session, const words&) {
   return ask_chosen<tree_report>(session, {}, [&](node_index, const tree_report& report) {
     const auto now = report.now_ms;
     const auto& process = report.process;
+    // The actors of one family restart together, and follow each other in the report. A family
+    // of several gets a line of its own, with its actors one level below. The family "node" is
+    // the root.
     std::string family;
     std::vector<std::vector<cell>> lines;
     const auto& actors = report.actors;

@@ -7,7 +7,8 @@ namespace tallymesh::tally {
 
 namespace {
 
-/// Formats a key as text if possible, otherwise as hexadecimal.
+/// Formats an encoded key as text if possible, otherwise as hexadecimal. The bytes 0 and 1 are
+/// left out of the text, because the encoding of keys uses them as terminators and marks.
 std::string key_text(const bytes& key) {
   std::string text;
   bool readable = true;
@@ -25,8 +26,10 @@ const table_page::row* row_of(const table_page& page, const bytes& key) {
   return at == page.rows.end() ? nullptr : &at->second;
 }
 
-/// Only one node has the row. That is a difference unless the other one may have deleted or not
-/// yet stored it.
+/// Only the node `with` has the row. That is a difference unless the node `without` was too far
+/// behind to have stored it, or so far ahead that it may have deleted it. So `without` must
+/// have executed the row's last change before it began to read, and no block that `with` had
+/// not executed when it began.
 bool contradicts_absence(const table_page& with, const table_page::row& row,
                          const table_page& without) {
   return row.height <= without.before && without.after <= with.before;
@@ -38,7 +41,8 @@ bool contradict(const table_page& a, const table_page& b, const bytes& key) {
   if (of_a == nullptr) return contradicts_absence(b, *of_b, a);
   if (of_b == nullptr) return contradicts_absence(a, *of_a, b);
   if (of_a->height == of_b->height) return of_a->digest != of_b->digest;
-  // The node with the older version must not have executed the newer change.
+  // The nodes have the row from different heights. That is a difference only if the node with
+  // the older version had executed the block of the newer one before it began to read.
   return of_a->height < of_b->height ? of_b->height <= a.before : of_a->height <= b.before;
 }
 
@@ -81,6 +85,8 @@ std::optional<bytes> common_end(const std::vector<table_page>& pages) {
 
 std::optional<table_difference> first_difference(const std::string& table,
                                                  const std::vector<table_page>& pages) {
+  // Pages can end at different keys. Beyond the end of the shortest one, a missing row means
+  // only that it was not read.
   const auto end = common_end(pages);
   std::set<bytes> keys;
   for (const auto& page : pages)

@@ -111,6 +111,7 @@ static std::string with_line(std::string context, std::string_view source,
   const auto end = context.find(": ", start);
   if (end == context.npos) return context;
   const auto path = std::string_view(context).substr(start, end - start);
+  // A text with spaces is part of a sentence, and not the path of a declaration.
   if (path.find(' ') != path.npos) return context;
   const auto line = contracts::source_map(source).line_of(path);
   if (line > 0) context.insert(file.size(), ":" + std::to_string(line));
@@ -142,7 +143,9 @@ std::string with_text_of_line(std::string context, std::string_view source,
   return context + "\n  " + std::to_string(number) + " | " + printable(text);
 }
 
-/// Adds the column of the name to "orders.lua:8: there is no "os"; ...".
+/// Adds the column to a message about a name, such as `orders.lua:8: there is no "os"; ...`.
+/// The message has only the line, so we look there for the first use of the quoted name that is
+/// neither part of a longer name nor a member after a dot.
 static std::string with_column(std::string context, std::string_view source,
                                const std::string& file) {
   if (!context.starts_with(file + ":")) return context;
@@ -203,7 +206,8 @@ std::string text_difference(std::string_view before, const std::string& before_n
                             std::string_view after, const std::string& after_name) {
   if (before == after) return {};
   const scratch_file old_text(before), new_text(after);
-  // The difference of two cut files would hide changes from a voter.
+  // If the disk is full, the files are incomplete, and their difference would hide changes from
+  // a voter.
   if (!old_text.is_written() || !new_text.is_written())
     return "the files differ; make room in /tmp to see where\n";
   int pipe_ends[2];

@@ -164,6 +164,8 @@ std::vector<std::string> differences_between(const contracts::contract& before,
                                              const contracts::contract& after) {
   std::vector<std::string> lines;
   const auto all = declared_differences(before, after);
+  // A renamed field also shows as one that was removed. We drop that line, because it would
+  // suggest that the values are lost.
   const auto is_renamed = [&](const contract_difference& field) {
     return !field.after && std::ranges::any_of(all, [&](const contract_difference& other) {
       return other.aspect == "rename of" && other.subject == field.subject

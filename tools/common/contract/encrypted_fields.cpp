@@ -8,6 +8,8 @@ namespace {
 
 /// A reader, and the field whose values select its rows. Without a field it has all rows.
 using decrypting_node = std::pair<std::string, std::string>;
+// For each reader, the values of that field in the rows that it can decrypt. The set is empty
+// for a reader of all rows.
 using decryption_rights = std::map<decrypting_node, std::set<std::string>>;
 
 decryption_rights decryption_rights_of(const contracts::encrypted_field& field) {
@@ -27,6 +29,9 @@ decryption_rights decryption_rights_of(const contracts::encrypted_field& field) 
   return rights;
 }
 
+// The part of `rights` that `others` do not include. A reader that has all rows in `others` has
+// nothing beyond them. Readers are compared by name only: that a party belongs to a tier is not
+// known here.
 decryption_rights rights_beyond(const decryption_rights& rights,
                                 const decryption_rights& others) {
   decryption_rights rest;

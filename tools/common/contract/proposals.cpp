@@ -28,6 +28,7 @@ result<void> add_predecessor(client::connection& client, json::value& details) {
 }
 
 std::string seconds_text(std::int64_t seconds) {
+  // A faulty node can report any number, which must not overflow in a finer unit.
   return duration_text(std::chrono::seconds(std::min<std::int64_t>(seconds, INT32_MAX)));
 }
 
@@ -36,12 +37,15 @@ result<void> add_progress(client::connection& client, json::value& details) {
   const auto status = client.status();
   if (!status) return status.error();
   const std::int64_t nodes = status->voters, faulty = (nodes - 1) / 3;
+  // The rules of the contract apply if it has any, otherwise those for all contracts ("*").
   std::optional<json::value> rules;
   for (const auto& name : {text_at(details, "contract"), std::string("*")}) {
     if (rules) break;
     TALLYMESH_TRY(auto found, find_fields(client, "mesh.rules", {name}));
     rules = std::move(found);
   }
+  // This repeats `threshold` in contracts/builtin/mesh/lifecycle.cpp: 0 asks for a quorum, and
+  // no rule can ask for fewer than f + 1 nodes.
   const auto progress = [&](const char* votes, const char* yes, const char* rule) {
     const auto& all = list_at(details, votes);
     const auto required = rules ? number_at(*rules, rule) : 0;

@@ -16,7 +16,9 @@ std::int64_t median_verdict(const json::value& proposal, std::string_view field)
   return all.empty() ? 0 : all[all.size() / 2];
 }
 
-/// `total_rows` is from the time of verification, so a phase can visit more.
+/// Adds the total and an estimate of the remaining time, from the speed of the phase so far.
+/// `total_rows` was counted when the proposal was verified, and tables can have grown since. So
+/// a phase can pass this number, and we then add neither.
 void add_remainder(json::value& progress, std::int64_t total_rows) {
   constexpr double max_remaining_ms = 1e12;
   const auto phase = text_at(progress, "phase");
@@ -40,6 +42,7 @@ result<void> add_steps(client::connection& client, json::value& proposal) {
     add_remainder(*progress, median_verdict(proposal, "rows"));
     proposal.as_object()["progress"] = std::move(*progress);
   }
+  // We look for invalid rows only if the outcome names a table, or if the steps wait for rows.
   if (text_at(proposal, "outcome_table").empty() && !waits_for_rows(proposal)) return {};
   constexpr std::size_t max_invalid_rows = 100;
   TALLYMESH_TRY(const auto invalid_rows,

@@ -29,6 +29,8 @@ public:
   free_ports() {
     std::ifstream in("/proc/sys/net/ipv4/ip_local_port_range");
     int first = 0;
+    // We keep our default if the kernel's range begins so low that it would leave us 1,000
+    // ports or fewer.
     if (in >> first && first > min_port_ + 1000 && first <= 65'536) end_port_ = first;
   }
 
@@ -78,6 +80,8 @@ private:
     if (::listen(probe.get(), 1) != 0
         || ::connect(client.get(), reinterpret_cast<sockaddr*>(&address), sizeof address) != 0)
       return;
+    // TIME_WAIT is kept by the side that closes first, which must be the side with our port.
+    // This descriptor is declared after `client`, so it is closed before it.
     const file_descriptor closed_first(::accept4(probe.get(), nullptr, nullptr, SOCK_CLOEXEC));
   }
 
@@ -107,6 +111,8 @@ bool is_listening(std::uint16_t port) {
          && errno == EADDRINUSE;
 }
 
+// Such a file has one line for each handover since genesis, so we take the largest for the
+// newest.
 fs::path newest_epochs_file(const fs::path& mesh) {
   const auto size_of = [](const fs::path& file) {
     std::error_code missing;
@@ -197,6 +203,9 @@ std::string with_setting(std::string text, const std::string& table, const std::
                          const std::string& literal) {
   if (!text.ends_with('\n')) text += '\n';
   const auto new_line = key + " = " + literal + "\n";
+  // `insert_at` is npos until we find the header of the table. From there to the next header,
+  // it is the end of the last setting, so that a new key goes before the comments that belong
+  // to the next table.
   auto insert_at = table.empty() ? 0 : text.npos;
   for (std::size_t at = 0, end = 0; at < text.size(); at = end) {
     end = text.find('\n', at) + 1;
@@ -218,9 +227,11 @@ result<void> listen_at(const fs::path& directory, configs::endpoint address) {
   const auto file = directory / "node.toml";
   TALLYMESH_TRY(auto text, configs::read_bounded(file));
   TALLYMESH_TRY(const auto config, configs::parse_node(text, file));
+  // A node that listens on all addresses keeps doing so, and only its port changes.
   if (const auto& host = config.link.listen.host; host == "0.0.0.0" || host == "::")
     address.host = host;
   text = with_setting(text, "link", "listen", toml_quoted(address.to_text()));
+  // `with_setting` only edits lines, so we check the result before it replaces a valid file.
   TALLYMESH_CHECK(configs::parse_node(text, file));
   return configs::replace_file(file, text);
 }
@@ -229,7 +240,9 @@ result<void> reject_old_votes(const fs::path& starts_file, const std::string& ca
   std::int64_t recorded_starts = 0;
   if (const auto text = configs::read_bounded(starts_file))
     std::istringstream(*text) >> recorded_starts;
-  // No node starts once a millisecond, so the time is above any count that is not known here.
+  // After a restore, the file can be missing or old, so we do not know the count in the vote
+  // log. No node has started once in each millisecond since 1970, so the time is above that
+  // count.
   const std::int64_t now_ms = wall_clock_ms();
   return configs::replace_file(
       starts_file, std::to_string(std::max(recorded_starts, now_ms) + std::uint64_t{1}) + " "

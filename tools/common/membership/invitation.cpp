@@ -4,6 +4,8 @@
 
 namespace tallymesh::tally::membership {
 
+// The signature and the fingerprint cover these fields in this order. The console builds the
+// same text (`fingerprintOf` in membership.js), so change both together.
 static json::object fields_of(const invitation& invited) {
   json::object fields{{"chain", invited.chain},     {"purpose", invited.purpose},
                       {"node", invited.node},       {"tier", invited.tier},
@@ -28,6 +30,7 @@ result<void> invitation::check() const {
     return wrong("purpose", purpose, "voter, observer, rekey or founder");
   if (!configs::tier_from_text(tier))
     return wrong("tier", tier, "level1, level2, level3 or service");
+  // A node that gets a new key keeps its address unless it names another.
   if (purpose == "rekey" && address.empty()) return {};
   if (const auto at = configs::endpoint::from_text(address);
       !at || at->host == "0.0.0.0" || at->host == "::")
@@ -145,6 +148,8 @@ result<invitation> prepare(const fs::path& mesh, invitation request) {
   const auto directory = mesh / request.node;
   if (!exists(directory / "node.toml") && !exists(directory / next_config))
     TALLYMESH_CHECK(create_node(mesh, request));
+  // A founder's vote key goes into genesis, so it is needed now. Any other node creates its
+  // vote key when it runs, and offers it to the voters (S21.1).
   if (is_founder) {
     TALLYMESH_TRY(const auto vote_key, load_or_generate(directory / "vote.key"));
     request.vote_key = vote_key.public_part();
@@ -185,12 +190,14 @@ result<void> join(const fs::path& mesh, const json::value& welcome,
   const auto source = is_new ? directory / next_config : file;
   TALLYMESH_TRY(auto text, configs::read_bounded(source));
   const auto before = configs::parse_node(text, file);
+  // A node that systemd has started has no pid file, so we also try the port of its gateway.
   if (node_process::find(directory)
       || (!is_new && before && is_listening(before->gateway.listen.port)))
     return make_error(errc::conflict,
                       name
                           + " is running; stop it first with `tally down` or `systemctl stop`");
-  // A node that exists keeps its number, whatever the file says.
+  // The old config can be parsed only if the node has a number already, from genesis or from an
+  // earlier `join`. It then keeps that number, whatever the welcome file says.
   text = with_setting(text, "", "number",
                       std::to_string(before ? before->self : number_at(welcome, "number", -1)));
   if (is_new && text.find("[link]") == text.npos)
@@ -215,7 +222,11 @@ result<void> join(const fs::path& mesh, const json::value& welcome,
   // `next_key` is removed last, because the node counts as prepared while it exists.
   if (sent.purpose == "rekey")
     TALLYMESH_CHECK(reject_old_votes(config.starts_file(), "rekeyed"));
+  // This file can only have a vote key of genesis, which a node with a new link key must not
+  // use. The node creates a new one when it runs.
   fs::remove(config.vote_key_file);
+  // The file grows with each epoch, and a node that gets a new key may know later ones than the
+  // welcome.
   if (!exists(config.epochs_file()) || file_size(config.epochs_file()) < epochs.size())
     TALLYMESH_CHECK(configs::replace_file(config.epochs_file(), epochs));
   if (const auto old = configs::read_bounded(config.link_key_file); old && *old != key)

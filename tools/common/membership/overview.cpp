@@ -13,6 +13,8 @@ cell state_of(const api::mesh_member& node) {
   const auto state = node.state.value_or("");
   const auto& role = node.role;
   if (role == "retired") return node.up ? "still running" : "-";
+  // The node that answers gives a state only for itself, the voters and its own peers. An
+  // observer can be none of these, which says nothing about its health.
   if (role == "observer" && state.empty()) return "unknown here";
   if (state == "runs_twice") return {"runs twice", colour::red};
   if (!node.up) return {"not connected", colour::red};
@@ -98,6 +100,7 @@ result<std::string> read_epochs(client::connection& client) {
     TALLYMESH_TRY(const auto page, client.epochs(after));
     for (const auto& each : page.epochs)
       out += each.handover + "\n";
+    // The last page has no `next`. We also stop if a faulty node does not advance.
     if (page.next.value_or(0) <= after || page.epochs.empty()) return out;
     after = *page.next;
   }
@@ -115,7 +118,9 @@ result<std::vector<gateway>> answering_gateways(const gateway_options& where,
   auto clients = clients_of(all);
   const auto statuses = ask_all(clients, &client::connection::status);
   // Callers read the mesh at the first gateway. So voters come first; among them those that are
-  // not the subject of the change, then running ones, then by descending height.
+  // not the subject of the change, then running ones, then the highest. The keys ascend, so
+  // each flag is false for the gateways that we prefer, and `~` reverses the order of the
+  // heights.
   std::multimap<std::tuple<bool, bool, bool, std::uint64_t>, gateway> ranked;
   for (std::size_t i = 0; i < all.size(); ++i) {
     if (!statuses[i]) continue;
@@ -175,12 +180,16 @@ static result<std::string> verify_epochs(const gateway_options& where,
                                && std::ranges::all_of(proven.voters, [&](const auto& voter) {
                                     return is_voter(now.node(voter.name));
                                   });
+  // Once the next voter set is sealed, the node reports the roles of the next epoch. The
+  // handovers prove only the present one, so the voters need not be the same then.
   if (proven.epoch == epoch && (has_same_voters || now.answer.sealed))
     return proven.id().fingerprint();
   return make_error(errc::conflict, wrong + "; ask another node");
 }
 
-/// One entry for each change that has votes, with the nodes that have voted.
+/// One entry for each change that has votes, with the nodes that have voted. The table also has
+/// votes that no longer count, because they have expired or their node is no longer a voter.
+/// Votes with different arguments are for different changes.
 static result<json::array> open_votes(client::connection& client, const overview& now) {
 
   TALLYMESH_TRY(const auto rows, list_table(client, "mesh.node_votes"));
@@ -220,6 +229,8 @@ result<exit_code> list_nodes(const gateway_options& where, const invocation& arg
   client::connection client(gateways.front().target);
   TALLYMESH_TRY(const auto now, read_overview(client));
   TALLYMESH_TRY(const auto status, client.status());
+  // The list must also work while the node catches up and its tables may be incomplete. We then
+  // verify no epochs, and show no open votes.
   const bool has_tables = status.state != "catching_up";
   TALLYMESH_TRY(const auto voter_set,
                 has_tables ? verify_epochs(where, client, now) : std::string());
