@@ -153,15 +153,15 @@ public:
       return done;
     // S19.3: a mesh of one voter cannot grow to two or three, so no new epoch begins until
     // there are enough candidates. We say so instead of waiting for it.
-    const auto planned =
+    const auto planned_voters =
         now().voters() + std::ranges::count_if(now().nodes(), [](const auto& each) {
           return each.role == "candidate";
         });
-    if (votes && planned < now().answer.min_voters)
+    if (votes && planned_voters < now().answer.min_voters)
       return end(
           "waiting",
           fmt::format("Decided, but a mesh needs {} voters: add {} more, and keep all running",
-                      now().answer.min_voters, now().answer.min_voters - planned));
+                      now().answer.min_voters, now().answer.min_voters - planned_voters));
     if (!wait([&] { return awaited_for_work(); })) return false;
     forget_tokens(host, name_);
     return end("in_force", name_ + (votes ? " votes" : " observes"));
@@ -708,8 +708,8 @@ void add_node(command& program) {
       program.add("node",
                   "Add, remove, upgrade and recover nodes; their usage and webhooks.\nA quorum "
                   "of voters decides on changes of nodes. The exit code is 0 when the change "
-                  "is in force, and 1 if it "
-                  "is\nrefused or not in force yet. Repeat a command to continue it.",
+                  "is in force, and 1 if it is\n"
+                  "refused or not in force yet. Repeat a command to continue it.",
                   {"tally node list", "tally node add east", "tally node remove hq --dry-run"});
 
   auto& list =

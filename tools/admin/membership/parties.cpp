@@ -373,11 +373,11 @@ result<exit_code> create_tokens(const party_options& options, const invocation& 
   json::array listed;
   std::vector<std::vector<cell>> lines;
   std::optional<error> failure; // the tokens so far must still be shown
-  std::set<std::string> current_hosts;
+  std::set<std::string> caught_up_hosts;
   for (const auto& name : names) {
     auto host = gateway_of_host(where, all, name);
     // A host that lags may not know a new party yet. A fresh read waits until it has caught up.
-    if (host && current_hosts.insert(host->node).second)
+    if (host && caught_up_hosts.insert(host->node).second)
       if (const auto latest = latest_parties(host->target); !latest) host = latest.error();
     const auto created = host ? create_token(*host, name, options.save) : host.error();
     if (!created) {
@@ -531,10 +531,8 @@ void add_party(command& program) {
       "party",
       "List, admit, move and remove parties that have no node.\nA party has a name, a tier, "
       "accounts, rights, deliveries and a balance. Each node is a party, and\ncan host others. "
-      "A "
-      "quorum of voters decides on changes. The exit code is 0 when the change is\nin force, "
-      "and "
-      "1 if it is refused or needs more votes.",
+      "A quorum of voters decides on changes. The exit code is 0 when the change is\n"
+      "in force, and 1 if it is refused or needs more votes.",
       {"tally party list", "tally party set platforms.csv",
        "tally party add mall --tier level3 --host service"});
   auto& list = party.add("list", "List all parties, and the changes that wait for votes.",

@@ -65,11 +65,11 @@ fitted_table fit(std::vector<column> columns, std::vector<std::vector<cell>> row
   // one. A column that is aligned right has numbers, which would be wrong if shortened. A
   // `width` of 0 means that there is no terminal.
   while (width > 0 && shown > 1 && total(widths, shown) > width) {
-    const auto before = total(widths, shown - 1) + column_gap;
-    if (!columns[shown - 1].right && before + min_column_width <= width) {
+    const auto start_of_last = total(widths, shown - 1) + column_gap;
+    if (!columns[shown - 1].right && start_of_last + min_column_width <= width) {
       for (auto& row : rows)
         if (row.size() >= shown)
-          row[shown - 1].text = cut_text(row[shown - 1].text, width - before);
+          row[shown - 1].text = cut_text(row[shown - 1].text, width - start_of_last);
       break;
     }
     --shown;

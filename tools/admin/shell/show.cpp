@@ -265,7 +265,7 @@ bool show_tree(shell_session& session, const words&) {
     // The actors of one family restart together, and follow each other in the report. A family
     // of several gets a line of its own, with its actors one level below. The family "node" is
     // the root.
-    std::string family;
+    std::string previous_family;
     std::vector<std::vector<cell>> lines;
     const auto& actors = report.actors;
     for (std::size_t i = 0; i < actors.size(); ++i) {
@@ -277,7 +277,7 @@ bool show_tree(shell_session& session, const words&) {
       const bool alone = std::ranges::count(actors, family_name, &actor_report::family) == 1;
       std::string branch;
       if (!root) {
-        if (!alone && family_name != family)
+        if (!alone && family_name != previous_family)
           lines.push_back(
               {std::string("|-- ") + family_name + " (restart together)", "", "", "", ""});
         const bool last_of_family = last_of_all || actors[i + 1].family != family_name;
@@ -286,7 +286,7 @@ bool show_tree(shell_session& session, const words&) {
         else
           branch = last_of_family ? "|   `-- " : "|   |-- ";
       }
-      family = family_name;
+      previous_family = family_name;
       const auto line = line_of(actor);
       lines.push_back({branch + actor.name,
                        {line.state, line.state_colour},
