@@ -20,6 +20,8 @@ public:
     TALLYMESH_INVARIANT(!request.on_body); // no job follows events
     const http::client_request outgoing{to_string(request.method), request.path, headers,
                                         request.body};
+    // Below, a request that fails on a reused connection is sent again. So one that must not
+    // arrive twice gets a new connection.
     if (!request.is_repeatable) connection_.close();
     for (;;) {
       const bool is_reused = connection_.is_open();

@@ -25,7 +25,8 @@ struct dialer_reply {
 };
 
 [[noreturn]] void serve_dials(int channel, const sockaddr_in& gateway) {
-  // It must keep neither the pipes nor the directory of the job.
+  // The dialer must keep neither the pipes nor the directory of the job. So the channel becomes
+  // its standard input, and it closes all other descriptors.
   ::dup2(channel, 0);
   ::closefrom(1);
   std::ignore = ::chdir("/");
@@ -71,6 +72,7 @@ file_descriptor dial(int channel) {
     return {};
   const auto* const header = CMSG_FIRSTHDR(&reply.message);
   if (header == nullptr) {
+    // If the job has too many open files, the kernel delivers the reply without its descriptor.
     errno = reply.failure != 0 ? reply.failure : EMFILE;
     return {};
   }

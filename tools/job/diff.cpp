@@ -9,6 +9,7 @@ namespace {
 
 json::object grantee_json(const contracts::grantee& grantee) {
   using kind = contracts::grantee::kind;
+  // In the order of `grantee::kind`.
   static constexpr const char* kinds[] = {"anyone", "tier",     "party",   "account",
                                           "author", "contract", "party_in"};
   json::object out{

@@ -35,6 +35,7 @@ void print_progress(std::string_view label, std::uint64_t done, std::uint64_t to
 
 /// Works on any thread, and allocates nothing.
 [[noreturn]] void end_without_memory() {
+  // The job may be in the middle of another line, so the text begins by ending that one.
   constexpr std::string_view line =
       "\n"
       R"({"error":{"code":"job_out_of_memory","detail":"the job needs more than 1 GiB"}})"

@@ -49,6 +49,7 @@ result<void> check(bool succeeded, const char* step) {
 result<void> limit_resources(std::size_t memory_bytes) {
   std::size_t pages = 0, data_pages = 0, other = 0;
   std::ifstream usage("/proc/self/statm");
+  // The first number is the size of the address space, and the sixth that of data and stack.
   usage >> pages >> other >> other >> other >> other >> data_pages;
   TALLYMESH_CHECK(check(!!usage, "/proc/self/statm"));
   const auto page_bytes = static_cast<std::size_t>(::getpagesize());
@@ -175,6 +176,7 @@ result<void> limit_files_by_mounts() {
                             && ::mkdir("/proc/host", 0700) == 0,
                         "mounting a tmpfs"));
   TALLYMESH_CHECK(check(::syscall(SYS_pivot_root, "/proc", "/proc/host") == 0, "pivot_root"));
+  // The working directory is still that of the job, although its path has changed.
   TALLYMESH_CHECK(bind_directory(".", "/job", MS_NOEXEC));
   for (const auto& [target, source] : sources)
     TALLYMESH_CHECK(bind_directory(source, target, MS_RDONLY));
@@ -233,6 +235,7 @@ std::vector<allowed_call> allowed_calls() {
   // Only advice below 64. As root, MADV_HWPOISON (100) would take memory of the host out of
   // service.
   all.push_back({"madvise", {bits(2, ~std::uint32_t{63}, 0)}});
+  // With these flags, `clone` can start threads, but no processes.
   constexpr auto thread = CLONE_THREAD | CLONE_FILES;
   // TCP Fast Open would connect a socket to another address.
   all.insert(all.end(), {{"sendto", {bits(3, MSG_FASTOPEN, 0)}},

@@ -50,7 +50,9 @@ public:
   std::vector<std::string> titles;
 
 private:
-  /// In the last column, names replace the labels that would not be read back.
+  /// An export must be readable by `tally store`. A label is not, if it does not lead back to
+  /// this field or choice, or if a CSV file would protect it with an apostrophe. In the column
+  /// that was added last, we write the name instead of such a label.
   void keep_clear_labels(const contracts::table& table, const contracts::field& field) {
     const auto means = [](const configs::translation& meanings, const std::string& label,
                           const std::string& name) {
@@ -85,6 +87,9 @@ void write_datum(sheet& out, kind type, const std::string& written) {
   if (type == kind::integer || type == kind::decimal)
     return out.number(written, written.find('.') == written.npos ? "0" : "#,##0");
   if (type == kind::date && out.moment(written + "T00:00:00.000", "yyyy-mm-dd")) return;
+  // `written` has three or six decimals, and then the zone unless it is a local time. So a
+  // digit at the position of the Z in "2026-11-05T08:30:00.000Z" means six. A cell for times
+  // holds neither microseconds nor an offset, so a time that needs either is written as a text.
   const bool has_microseconds =
       written.find_first_not_of("0123456789", contracts::datetime_bytes - 1)
           > contracts::datetime_bytes - 1
@@ -132,6 +137,7 @@ void write_facts(sheet& out, const json::value& layout) {
 result<void> write_result_workbook(const sql::query_result& answer, const json::value& layout,
                                    const contracts::table* table, bool is_chinese,
                                    const char* file) {
+  // The titles need one more row.
   if (list_at(layout, "warnings").size() + answer.rows.size() >= workbook_writer::max_rows)
     return beyond_excel();
   return workbook_writer::write(file, ".", [&](workbook_writer& book) {

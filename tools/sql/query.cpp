@@ -160,6 +160,7 @@ result<query_result> run_query(client::connection& client, std::string_view quer
   add_functions(state);
   query_result answer;
   TALLYMESH_CHECK(add_tables(state, context, translated, height, answer));
+  // The authorizer comes after the tables, because it would refuse CREATE VIRTUAL TABLE.
   sqlite3_set_authorizer(state.database, allow_only_select, nullptr);
   sqlite3_progress_handler(state.database, instructions_between_checks, check_interrupt,
                            &context);

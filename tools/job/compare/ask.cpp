@@ -7,6 +7,7 @@ namespace tallymesh::tally::job {
 
 result<json::value> ask(const input& task) {
   constexpr std::int64_t max_days = 3650;
+  // In the order of `not_asked`.
   constexpr const char* reasons[] = {"invalid", "no_other_node", "not_explained", "rare_cause"};
   const auto days = number_at(task.request, "days");
   if (days < 0 || days > max_days) return make_error(errc::malformed, "days must be 0 to 3650");

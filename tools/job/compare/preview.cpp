@@ -102,7 +102,7 @@ configs::translation guess_flags(const std::set<std::string>& texts) {
     std::ranges::transform(lower, lower.begin(), [](char c) { return to_lower(c); });
     for (const auto& [yes, no] : words) {
       if (lower == yes || lower == no) out.emplace(text, lower == yes ? "true" : "false");
-      // Corrections can need the other word.
+      // The file may have only one word of the pair, but a file of corrections can need both.
       if (text == yes) out.emplace(no, "false");
       if (text == no) out.emplace(yes, "true");
     }
@@ -126,6 +126,7 @@ json::array values_for(const json::value& rule, const contracts::table& table,
   configs::translation values;
   for (const auto& each : list_at(rule, "values"))
     values.emplace(text_at(each, "text"), text_at(each, "value"));
+  // `merge` and `emplace` keep existing entries, so the rule goes before the guess.
   values.merge(guess_choices(table, field, texts));
   for (const auto& text : texts)
     values.emplace(text, "");
@@ -143,10 +144,12 @@ void complete(json::value& rule, const contracts::table& table, const contracts:
   const auto guessed = rule_for(field, readable(column.cells)).value_or(guessed_rule{});
   auto& members = rule.get_object();
   if (field.is_exact_number()) {
-    // 13.005 among amounts fits only as 13005, but it is more likely a mistake. 1.250 can fit
-    // both ways.
+    // We choose the decimal point only if there is no doubt, and never the comma. A cell 13.005
+    // among amounts with two decimals fits only with a decimal comma, as 13005, but it is more
+    // likely a mistake. A cell 1.250 can fit both ways.
     members.emplace("decimal", guessed.rule.decimal_comma || !guessed.doubt.empty() ? "" : ".");
   } else if (field.is_date_or_time()) {
+    // In the order of `configs::day_order`.
     constexpr const char* orders[] = {"ymd", "dmy", "mdy"};
     members.emplace("order", guessed.is_order_open
                                  ? ""
@@ -174,6 +177,8 @@ json::object try_rule(const configs::field_rule& rule, const contracts::field& f
     } else {
       ++unfit;
       if (unfit > 1) continue; // only the first one is shown
+      // We read the cell again without the limits of the field, to tell a cell that cannot be
+      // read from a value that does not fit.
       const auto text = read_cell({rule, 0}, field.kind, {0, {cell.text}, {}, {cell.type}});
       const bool is_unreadable = text::is_unreadable(cell.type);
       out["unfit_text"] = is_unreadable ? "#" : shortened(cell.text);

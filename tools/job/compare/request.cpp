@@ -26,7 +26,9 @@ result<std::vector<configs::field_rule>> rules_of(const json::value& request,
     if (std::ranges::count(rules, field->name, &configs::field_rule::field) > 0)
       return make_error(errc::malformed, "there are two rules for " + field->name);
     TALLYMESH_TRY(rules.emplace_back(), rule_of(each, *field));
-    if (std::ranges::count(table.key, field - table.fields.data()) > 0) // as in a row of totals
+    // A blank cell in a column of the key, as in a row of totals, means that the row has no
+    // key. `rule_of` may have made it an empty text.
+    if (std::ranges::count(table.key, field - table.fields.data()) > 0)
       rules.back().blank = configs::blank_as::missing;
   }
   if (rules.empty()) return error{errc::malformed, "the request has no rules", "missing_key"};
@@ -60,6 +62,7 @@ result<chosen_table> table_of(const input& task) {
 row_source source_of(const json::value& request) {
   row_source out;
   out.file = uploaded_file;
+  // The upload is stored without its name, so the reader cannot see the extension.
   if (boost::iends_with(text_at(request, "name"), ".csv")) out.format = "csv";
   out.sheet = text_at(request, "sheet");
   out.encoding = text_at(request, "encoding");
@@ -118,6 +121,7 @@ result<compared_file> compare_file(const input& task, bool keeps_rows) {
   request.source.set_target(table.declared);
   if (const auto height = number_at(task.request, "height"); height > 0)
     request.height = static_cast<std::uint64_t>(height);
+  // The console names a height only to continue a comparison that the audit log has already.
   request.is_repeated = request.height.has_value();
   for (const auto& each : list_at(task.request, "where"))
     request.where.emplace_back(text_at(each, "field"), text_at(each, "value"));

@@ -38,7 +38,8 @@ json::value field_json(const value_map& row, const std::string& name) {
   return content == nullptr ? json::value() : exact_json(*content);
 }
 
-/// Exports put ' before formulas, and replace invisible characters by U+FFFD.
+/// Exports put ' before formulas, and replace invisible characters by U+FFFD. Such a difference
+/// is no edit by the user, and storing it would damage the value on the chain.
 bool is_changed_by_export(const field_difference& field) {
   const auto *yours = field.yours.as<std::string>(), *chain = field.chain.as<std::string>();
   return yours != nullptr && chain != nullptr
@@ -49,6 +50,8 @@ bool is_changed_by_export(const field_difference& field) {
 void plan_change(planned_row& row, const contracts::table& table, const hidden_parts& hidden) {
   const auto& difference = *row.difference;
   row.effect = "changed";
+  // We expect all unencrypted fields that we can always read, and not only those that differ.
+  // So a change of any of them since the comparison is a conflict.
   json::object expected;
   for (const auto& field : table.fields)
     if (!field.is_encrypted && hidden.is_always_visible(field.name))
@@ -96,6 +99,8 @@ std::vector<planned_row> plan(const compared_file& compared, const hidden_parts&
   return rows;
 }
 
+/// Rows with a conflict count like the open ones. Otherwise the digest would change whenever
+/// somebody changes one of the rows, and an interrupted job could not be repeated.
 std::string digest_of(const std::vector<planned_row>& rows) {
   std::string all;
   for (const auto& row : rows)
@@ -114,6 +119,7 @@ result<void> send(client::connection& client, const chosen_table& table, bool is
   const auto draw = [&] { bar.update(sending.done()); };
   for (std::size_t i = 0; i < rows.size(); ++i) {
     if (!rows[i].is_open()) continue;
+    // The loader reports a refused row by its `line`, so we give it the index in `rows`.
     input_row row{.line = i,
                   .object = json::serialize(rows[i].values),
                   .expect = json::serialize(rows[i].expect)};
@@ -141,6 +147,7 @@ result<void> find_unchanged(client::connection& client, const std::string& table
     const auto is_stored = [&](const json::key_value_pair& field) {
       const auto* content = member(*current, field.key());
       if (content != nullptr) return *content == field.value();
+      // The node leaves out both missing and hidden fields. Only a missing one equals null.
       return field.value().is_null() && hidden.is_always_visible(field.key());
     };
     if (current && std::ranges::all_of(row.values, is_stored)) row.effect = "unchanged";

@@ -12,7 +12,7 @@ namespace {
 
 enum class selected { no, yes, unknown };
 
-/// Other integers can be years or identifiers.
+/// An integer is summed only if it is money, because others can be years or identifiers.
 bool is_summed(const contracts::field& field) {
   if (field.kind != contracts::field_kind::int64) return field.is_exact_number();
   return !field.currency.empty() || !field.currency_in.empty();
@@ -20,7 +20,8 @@ bool is_summed(const contracts::field& field) {
 
 /// The totals of one field.
 struct currency_totals {
-  /// A field with more has no totals: its column of currencies holds something else.
+  /// If a field has more currencies, its column of currencies probably holds something else,
+  /// and the field gets no totals.
   static constexpr std::size_t max_currencies = 200;
 
   const contracts::field* field = nullptr;
@@ -29,6 +30,7 @@ struct currency_totals {
 
   bool has_too_many() const { return by_currency.size() > max_currencies; }
   field_total& in(const std::string& currency) {
+    // These totals will be dropped, so any entry will do, and the map stops growing.
     if (has_too_many()) return by_currency.begin()->second;
     const column_sum zero{{0, field->scale}};
     return by_currency.try_emplace(currency, field_total{field->name, currency, zero, zero})
@@ -86,6 +88,7 @@ result<void> add_file(const compared_file& compared, const value_map& where,
       return cell != nullptr && cell->is_null();
     });
     for (auto& total : totals) {
+      // A blank cell is null, and adds nothing. A cell that cannot be read is absent.
       const auto* cell = member(cells, total.field->name);
       if (cell != nullptr && cell->is_null()) continue;
       const auto currency = currency_in_file(compared, total, cells);
@@ -159,12 +162,15 @@ result<std::vector<field_total>> totals_of(const compared_file& compared) {
                   contracts::value_from_text(*table.find_field(name), text));
     put(where, name, std::move(expected_value));
   }
+  // The chain comes first, because `currency_in_file` looks at the currencies found there.
   TALLYMESH_CHECK(add_chain(compared, where, totals));
   TALLYMESH_CHECK(add_file(compared, where, totals));
   for (auto& each : totals) {
+    // A field without any value still gets a total of 0.
     if (each.by_currency.empty()) each.in(each.field->currency);
     if (each.has_too_many()) continue;
     for (auto& [currency, total] : each.by_currency) {
+      // A row of unknown currency could belong to any of the totals, so none is complete.
       total.yours.left_out += each.unassigned;
       listed.push_back(std::move(total));
     }

@@ -33,6 +33,7 @@ std::shared_ptr<const sim::direction> director::direction() {
 
 void director::begin(sim::stage& stage) {
   stage_ = &stage;
+  // The copies are scheduled before the acts, so that a `wipe` finds its copy of time 0.
   for (const auto& each : script_.statements)
     if (each.does.kind == verb::restore || each.does.kind == verb::wipe)
       stage.at(each.does.time_span.count(), [this, &each] { copy_disks(each.does); });
@@ -166,6 +167,7 @@ void director::break_lines(const act& action) {
   });
 }
 
+/// Rounds up, so that a small rate does not become 0.
 static std::uint64_t per_mille(std::uint64_t ppm) { return (ppm + 999) / 1000; }
 
 static std::optional<sim::stage::quality>
@@ -349,6 +351,7 @@ void director::plan_load(const load& load) {
   const auto until = std::min(load.until.value_or(script_.heal), script_.heal);
   const auto at = script_.nodes_of(load);
   const auto gap_us = static_cast<std::int64_t>(1'000'000 / load.rate_per_s);
+  // The gaps are random, and on average they give the rate.
   for (auto when = load.from.count(); when < until.count();
        when += std::max<std::int64_t>(1, chance_.between(gap_us / 2, gap_us * 3 / 2)))
     stage_->at(when, [this, &load, to = load.is_shared ? at : nodes{chance_.pick(at)}] {
@@ -390,6 +393,8 @@ void director::submit(const operation& operation, std::uint16_t node) {
 void director::hand_in(const operation& operation, const nodes& to) {
   open_operation pending{operation, {}};
   for (const auto node : to)
+    // The life of a process changes at each crash and start, and is never 0 once it has
+    // started. So `poll_clients` submits to a node that is not up now as soon as it is.
     pending.at.push_back({node, is_up(node) ? stage_->life(node) : 0});
   // Clients that use only Byzantine nodes have no guarantees.
   const auto honest =
@@ -442,6 +447,7 @@ void director::finish(sim::stage& stage) {
     ledger_copy copy;
     copy.node = i;
     const auto& ledger = stage.disk(i).ledger();
+    // The ledger begins with genesis, which has no operations.
     for (std::size_t height = 1; height < ledger.size(); ++height) {
       block_copy block{height, ledger[height].execution.short_hex(), {}};
       for (const auto& id : ledger[height].ran)

@@ -79,6 +79,7 @@ result<void> write_failure(const std::filesystem::path& folder, const script& sc
     trace.push_back(std::move(readable));
     if (trace.size() > trace_lines_kept) trace.pop_front();
   };
+  // The failing run was not traced. We repeat it with the same seed, only for its trace.
   run_simulated(found.reduced, again);
   std::string whole_trace;
   for (const auto& each : trace)

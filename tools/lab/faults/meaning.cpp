@@ -54,6 +54,8 @@ interrupted_lines(const act& action, std::vector<node_numbers> sides, std::uint1
 
 line_qualities set_lines(line_qualities& all, const node_numbers& some,
                          const node_numbers& others, const line_quality& quality) {
+  // If the sets overlap, a line comes up twice. So we note all old qualities before we change
+  // one.
   line_qualities before;
   for (const auto a : some)
     for (const auto b : others)

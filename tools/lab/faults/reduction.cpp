@@ -42,6 +42,7 @@ script reduce(script failing, const std::function<bool(const script&)>& fails,
       ++runs;
       auto candidate = without(failing, first, size);
       if (fails(candidate)) {
+        // The next statements have moved up to `first`, so it stays.
         failing = std::move(candidate);
         shorter = true;
       } else {

@@ -35,6 +35,7 @@ std::optional<check> check_of(std::string_view rule) {
   };
   for (const auto& each : known)
     if (each.rule == rule) return each.violated;
+  // The director reports its own findings under the name of the check.
   for (std::size_t i = 0; i < check_count; ++i)
     if (to_string(static_cast<check>(i)) == rule) return static_cast<check>(i);
   return std::nullopt;

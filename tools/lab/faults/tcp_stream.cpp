@@ -26,6 +26,7 @@ void tcp_stream::lost_segment::retransmit(duration at) {
 void tcp_stream::lost_segment::note_later_segment(duration now, duration round_trip) {
   for (; losses > 0 && sent + timeout <= now; timeout *= 2)
     retransmit(sent + timeout);
+  // The segment is no longer missing, or its next transmission is already planned for later.
   if (losses <= 0 || sent > now) return;
   ++duplicate_acks;
   if (duplicate_acks == fast_retransmit_acks)
@@ -55,6 +56,7 @@ duration tcp_stream::next_arrival() const {
   // Each remaining loss costs a timeout, which doubles: 1 + 2 + 4 + ... = 2^losses - 1 in all.
   for (std::size_t i = 0; i < oldest.lost_segments; ++i)
     sent = std::max(sent, lost_[i].sent + lost_[i].timeout * ((1 << lost_[i].losses) - 1));
+  // TCP delivers in order, so a write cannot arrive before the one that was sent before it.
   return std::max(last_arrival_, sent + oldest.delay);
 }
 

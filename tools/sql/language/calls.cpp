@@ -11,7 +11,9 @@ namespace {
 struct signature {
   std::string_view name;
   std::size_t min_arguments;
-  /// A letter for each, see `converted_argument`. With "..." the last one can be repeated.
+  /// A letter for each argument: c for a condition, d for a date or time, i for an integer and
+  /// t for a text of SQLite, and v for one of our values. With "..." the last one can be
+  /// repeated.
   std::string_view arguments;
   std::string_view result_conversion = {};
 };

@@ -8,6 +8,8 @@ namespace tallymesh::tally::sql {
 
 using form = expression::form;
 
+/// SQLite compares two values by the collation of one of them. Parameters and most results of
+/// functions have none, and would be compared by their bytes. So each value gets ours.
 std::string expression::value() const {
   if (type == form::interval)
     throw syntax_error{"an interval can only be added to a date or time, or subtracted from "
@@ -116,6 +118,7 @@ expression translator::arithmetic(std::initializer_list<std::string_view> symbol
   while (input_.peek().is_any(symbols)) {
     const char symbol = input_.take().source.front();
     auto next = (this->*operand)();
+    // `interval '1' day + x` is computed as `x + interval '1' day`.
     if (operators.empty() && symbol == '+' && first.type == form::interval)
       std::swap(first, next);
     const bool moves_in_time = next.type == form::interval && (symbol == '+' || symbol == '-');
@@ -131,6 +134,7 @@ expression translator::arithmetic(std::initializer_list<std::string_view> symbol
 expression translator::signed_operand() {
   const nesting guard(*this);
   if (!input_.peek().is_any({"+", "-"})) return primary();
+  // -x is computed as 0 - x, and +x as 0 + x.
   const auto sign = input_.take().content();
   const auto zero = parameter(make_datum(kind::integer, number{}));
   return {"arithmetic('" + sign + "', " + zero.sql + ", " + signed_operand().value() + ")"};
@@ -172,6 +176,8 @@ expression translator::parenthesized() {
 /// field, table.field or contract.table.field
 expression translator::column() {
   std::string table, field = quoted_name(input_.expect_word());
+  // The alias of a table is its name without the contract, unless the query gives another. So
+  // of three names, we keep the last two.
   for (int dots = 0; dots < 2 && input_.accept("."); ++dots) {
     table = field + ".";
     field = quoted_name(input_.expect_word());
@@ -228,10 +234,12 @@ expression translator::interval_literal() {
   if (input_.peek().type != token::kind::text)
     input_.fail_expecting("quotes, as in interval '3' month,");
   auto text = input_.take().content();
+  // In '3 months', the text has the unit. In '3' month, it is only a number.
   const bool has_unit = !number::from_text(trim(text));
   if (!has_unit && input_.peek().type != token::kind::word)
     input_.fail_expecting("YEAR, MONTH, DAY, HOUR, MINUTE or SECOND");
-  // The size of SECOND limits the decimals in some dialects, and the other digits in others.
+  // We ignore the size in '90' day (3), which limits the digits before the point. After SECOND
+  // we do not accept one, because some dialects take it for the number of decimals.
   const bool may_have_size = !has_unit && !input_.peek().is_any({"second", "seconds"});
   if (!has_unit) text += " " + input_.take().content();
   if (const auto distance = interval::from_text(text); !distance)

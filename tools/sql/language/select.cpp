@@ -66,6 +66,7 @@ std::string translator::parenthesized_select() {
 
 std::string translator::common_table() {
   const auto name = input_.expect_name();
+  // The name is known before its SELECT is read, because a recursive one refers to itself.
   common_tables_.insert(to_lower(name));
   auto sql = common_table_name(name);
   if (input_.peek().is("(")) sql += name_list();
@@ -114,7 +115,8 @@ std::string translator::result_column() {
   }
   const auto& first = input_.peek();
   const auto selected = any_expression();
-  // A column keeps its declared name, and has the collation already.
+  // A plain column keeps its declared name, and has the collation already. Any other expression
+  // is named by its text in the query, or SQLite would name it by the translation.
   if (selected.type == expression::form::column) return selected.sql + alias();
   return selected.value() + alias(input_.text_since(first));
 }
@@ -242,7 +244,7 @@ std::string translator::window() {
 std::string translator::frame_bound(bool is_range) {
   auto sql = input_.accept_any({"unbounded", "current"});
   if (sql.empty()) {
-    // SQLite would compute the bound with its own arithmetic.
+    // SQLite would add the distance to our encoded values with its own arithmetic.
     if (is_range)
       throw syntax_error{"RANGE with a distance is not supported; use ROWS or GROUPS"};
     if (input_.peek().type != token::kind::number) input_.fail_expecting("a number");

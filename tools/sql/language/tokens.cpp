@@ -81,6 +81,7 @@ std::string token::content() const {
   std::string unquoted;
   for (std::size_t i = type == kind::bytes ? 2 : 1; i + 1 < source.size(); ++i) {
     unquoted += source[i];
+    // The last character is the quote, which is doubled inside the token.
     if (source[i] == source.back()) ++i;
   }
   return unquoted;
@@ -119,6 +120,7 @@ std::string without_values(std::string_view text) {
   const char* last_end = nullptr;
   for (const auto& next : tokenize(text)) {
     if (next.type == token::kind::end) break;
+    // Whitespace and comments between two tokens become one space.
     if (last_end != nullptr && last_end != next.source.data()) redacted += ' ';
     last_end = next.source.data() + next.source.size();
     const bool is_word =

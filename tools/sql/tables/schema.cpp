@@ -40,6 +40,8 @@ std::string column_name(const std::vector<const contracts::field*>& fields, std:
 void add_fields(table_schema& schema, const contracts::table& table,
                 const hidden_parts& hidden) {
   const auto fields = in_declared_order(table.fields);
+  // `numbers` are positions in `table.fields`. The columns are in the order of declaration
+  // instead, and will follow those that the schema has already.
   const auto columns_of = [&](const contracts::field_numbers& numbers) {
     column_numbers columns;
     for (const auto each : numbers)
@@ -87,6 +89,8 @@ result<table_schema> read_schema(client::connection& client, const api::table_li
                 height ? table_at(client, *table, *height) : std::optional<earlier_table>());
   table_schema schema{
       .source = source, .rows = summary->records, .has_all_rows = summary->all_rows};
+  // The columns of the change come first. So _version is the first one in the identity of a
+  // history, where `table_reader::read_history` expects it.
   add_change_columns(schema);
   if (past) {
     schema.earlier_version = past->description();

@@ -29,6 +29,7 @@ std::optional<std::string> field_text(const contracts::field& field, datum_view 
   const auto type = kind_of(value);
   if (field.is_float()) return std::nullopt; // the node would round the value
   if (field.kind == field_kind::local_datetime) {
+    // Here and for times below, we call `compare` only to learn whether it accepts the value.
     const auto local = is_number(type) ? make_error(errc::malformed, "") : local_text(value);
     return local && compare(make_datum(kind::local_time, *local), value) ? std::optional(*local)
                                                                          : std::nullopt;
@@ -56,8 +57,10 @@ std::optional<std::string> node_text(const contracts::field& field,
   const auto text = field_text(field, predicate.value);
   // For the node, an empty text stands for a missing value.
   if (!text || text->empty() || text->find('\0') != text->npos) return std::nullopt;
+  // The bound of a range of texts need not be a valid value itself: it may be too long.
   const bool is_text_bound = field.kind == field_kind::text && predicate.op != relation::eq;
   const auto typed = contracts::value_from_text(field, *text);
+  // The node would normalise a UUID, for example one in upper case. We compare it as a text.
   if (typed && field.kind == field_kind::uuid && typed->to_text() != *text) return std::nullopt;
   return is_text_bound || typed ? text : std::nullopt;
 }
@@ -76,6 +79,7 @@ bool add_conditions(selection& selected, const table_schema& schema, std::size_t
       selected.equal.push_back(*text);
       return true;
     }
+    // Of two bounds with the same operator, we send the first. The cursor checks the other.
     if (std::ranges::count(bounds, name, &client::parameter::name) == 0)
       bounds.emplace_back(name, *text);
   }
@@ -83,6 +87,7 @@ bool add_conditions(selection& selected, const table_schema& schema, std::size_t
   return false;
 }
 
+/// A key or an index helps for equalities on its first fields, and for bounds on the next one.
 selection selection_by(const table_schema& schema, const column_numbers& columns,
                        const std::vector<condition>& conditions) {
   selection selected{.uses_index = &columns != &schema.key};
@@ -103,6 +108,7 @@ std::optional<selection> best_selection(const table_schema& schema,
                                         const std::vector<condition>& conditions) {
   auto best = selection_by(schema, schema.key, conditions);
   if (best.equal.size() == schema.key.size()) return best;
+  // The node lists the changes of one whole key or of the whole table, but not of a range.
   if (schema.source.is_history) return std::nullopt;
   const auto merit = [](const selection& each) {
     return std::pair(each.equal.size(), each.query.size());
@@ -133,6 +139,7 @@ double estimated_rows(const table_schema& schema, const std::vector<condition>& 
     else
       rows /= 3;
   }
+  // At least 2, so that a lookup by the whole key always looks cheaper.
   return std::max(rows, 2.0);
 }
 

@@ -23,8 +23,9 @@ struct selection {
   bool uses_index = false;
 };
 
-/// Selects at least the rows that satisfy `conditions`: one whose value the field cannot hold
-/// exactly is left out. Nothing if no key or index helps.
+/// Selects at least the rows that satisfy `conditions`. A condition whose value the field
+/// cannot hold exactly is not sent, so the caller must check the rows. Nothing if no key or
+/// index helps.
 std::optional<selection> best_selection(const table_schema& schema,
                                         const std::vector<condition>& conditions);
 

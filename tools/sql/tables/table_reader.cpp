@@ -48,6 +48,7 @@ datum from_value(const contracts::field& field, const value& content) {
   if (const auto* exact = content.as<decimal>())
     return make_datum(kind::decimal, number{exact->units, exact->scale});
   if (const auto* truth = content.as<bool>()) return make_boolean(*truth);
+  // A page of a scan leaves out a missing value, so null there stands for a hidden one.
   return content.is_null() ? make_datum(kind::hidden)
                            : make_datum(kind::bytes, content.to_text());
 }
@@ -221,11 +222,13 @@ result<std::optional<row_block>> table_reader::read_selection(const selection& s
     TALLYMESH_CHECK(read_history(selected.equal, rows));
     return std::optional(std::move(rows));
   }
+  // Ranges of keys can be read at the height of the query, but an index only as it is now.
   TALLYMESH_TRY(const auto entries, list_rows(selected.query, !selected.uses_index));
   if (!entries) return std::optional<row_block>();
   // This must follow the index read, so that it also covers changes during that read.
   TALLYMESH_TRY(const auto changed,
                 selected.uses_index ? keys_changed_since() : std::optional(changed_keys()));
+  // Each changed row takes a request of its own, so with many of them a scan is cheaper.
   if (!changed || changed->size() * request_cost > budget()) return std::optional<row_block>();
   for (const auto& each : *entries)
     if (changed->empty() || !changed->contains(client::texts_of(each.key.json)))
@@ -241,6 +244,7 @@ table_reader::list_rows(client::parameters query, bool is_at_height) {
   if (is_at_height) query.emplace_back("at", context_.height);
   query.push_back(last_change_parameter());
   query.emplace_back("limit", client::connection::max_page_rows);
+  // `cursor` refers to the value of this parameter, which is empty for the first page.
   auto& cursor = query.emplace_back("after", unless_empty({})).value;
   std::vector<api::row_entry> entries;
   while (cost_ < budget()) {
@@ -263,6 +267,7 @@ result<std::optional<table_reader::changed_keys>> table_reader::keys_changed_sin
   // A scan needs no history, which a node lacks for a while after it has joined.
   if (!page && page.error().name() == "archived") return std::optional<changed_keys>();
   if (!page) return page.error();
+  // The node lists the newest change first, so the first one up to our height ends the search.
   changed_keys keys;
   for (const auto& change : page->changes) {
     if (change.height <= context_.height) return std::optional(std::move(keys));
@@ -275,6 +280,7 @@ result<void> table_reader::read_row(const client::row_key& key, row_block& rows)
   TALLYMESH_CHECK(begin_request());
   const auto entry = context_.client.row_details(
       schema_.source.table, key, {{"at", context_.height}, last_change_parameter()});
+  // A row that did not exist at the height of the query is not found, which is no error.
   if (!entry) return entry.error().name() == "not_found" ? result<void>() : entry.error();
   count_rows(1);
   append_listed(*entry, rows);
@@ -313,8 +319,9 @@ result<api::change_page> table_reader::read_changes(const client::row_key& key,
   TALLYMESH_CHECK(begin_request());
   client::parameters query{{"limit", client::connection::max_page_rows},
                            {"before", unless_empty(cursor)}};
-  if (!key.empty())
-    query.emplace_back("follow", "false"); // as if the changes were filtered by the key
+  // By default, the node follows a row back to its earlier keys. We want the same changes that
+  // a scan of the history has under this key.
+  if (!key.empty()) query.emplace_back("follow", "false");
   auto page = key.empty() ? context_.client.changes(schema_.source.table, query)
                           : context_.client.history(schema_.source.table, key, query);
   if (!page && page.error().name() == "not_found") return api::change_page(); // no such key
@@ -338,6 +345,8 @@ void table_reader::append_change(const api::row_change& change, const client::ro
   }
   const auto first = rows.size();
   append_json(row_of_change(change), std::move(extra), rows);
+  // If the change is of an earlier version of the contract, some fields may have had another
+  // type or meaning. We hide their values, so that a query that uses one fails.
   const auto& earlier = change.action == "store" ? change.after_form : change.before_form;
   for (std::size_t i = 0; earlier && i < used_.size(); ++i)
     if (std::ranges::count(earlier->changed, schema_.columns[used_[i]].field.name) > 0)

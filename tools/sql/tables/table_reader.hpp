@@ -35,7 +35,8 @@ using row_block = std::vector<datum>;
 
 class table_reader {
 public:
-  /// `context` must outlive it. `may_select`: the node's keys and indexes apply to the height.
+  /// `context` must outlive it. `may_select` is false if the node's present keys and indexes
+  /// may differ from those at the height of the query. All reads are then scans.
   table_reader(read_context& context, table_schema schema, bool may_select);
 
   const table_schema& schema() const { return schema_; }

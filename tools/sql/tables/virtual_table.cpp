@@ -87,6 +87,9 @@ virtual_table::search_copy(const std::vector<condition>& conditions) {
       const auto order = [&](std::size_t row) {
         return order_of(value_in(*copy, row, column), predicate.value);
       };
+      // The rows with smaller values are cut off unless the condition accepts them, and then
+      // likewise those with greater values. Equal values stay, even for < and >, and the cursor
+      // skips them.
       const auto first = std::partition_point(rows.begin(), rows.end(), [&](std::size_t row) {
         return order(row) < 0 && !predicate.holds_for(-1);
       });
@@ -129,6 +132,7 @@ result<void> table_cursor::find_candidates() {
   scan = {.has_ended = true};
   copy_rows.reset();
   position = 0;
+  // A comparison with NULL is never true, so there are no candidates.
   if (std::ranges::any_of(conditions,
                           [](const auto& each) { return kind_of(each.value) == kind::null; }))
     return {};
@@ -137,7 +141,8 @@ result<void> table_cursor::find_candidates() {
   if (!table.copy) {
     TALLYMESH_TRY(auto selected, table.reader.select(conditions));
     if (selected) page = std::move(*selected);
-    // Most tables are searched only once, and need no copy.
+    // Most tables are searched only once, and need no copy. So if the node cannot select the
+    // rows of the first search, we leave the scan open, and `skip_to_match` reads its pages.
     scan.has_ended = selected || !is_first;
     if (selected || is_first) return {};
     TALLYMESH_CHECK(table.load_copy());
@@ -278,7 +283,8 @@ error undecryptable_error(const table_cursor& cursor, const table_column& column
           + "; leave the column out, or exclude such rows by their key at the start of WHERE");
 }
 
-/// Empty unless the column has amounts of money.
+/// Empty unless the column has amounts of money. A row that names no currency gets "no
+/// currency" as one, so that its amount cannot be added to those that have one.
 std::string currency_at(const table_cursor& cursor, const table_column& column) {
   if (!column.currency_column) return column.field.currency;
   const auto& currency_value = cursor.value_of(*column.currency_column);
@@ -303,7 +309,7 @@ int read_column(sqlite3_vtab_cursor* base, sqlite3_context* context, int column)
   return SQLITE_OK;
 }
 
-/// The module owns its one table.
+/// The module owns its one table, and deletes it when the database is closed.
 int release(sqlite3_vtab*) { return SQLITE_OK; }
 
 constexpr sqlite3_module callbacks{
@@ -332,6 +338,8 @@ constexpr sqlite3_module callbacks{
 
 result<void> add_virtual_table(query_state& state, table_reader reader) {
   const auto name = reader.schema().source.name();
+  // SQLite passes one pointer to all tables of a module. So each table gets a module of its
+  // own, whose pointer is that table.
   const auto module_name = "module " + name;
   const auto sql =
       "CREATE VIRTUAL TABLE " + quoted_name(name) + " USING " + quoted_name(module_name);

@@ -101,6 +101,7 @@ result<temporal_value> parse_temporal(datum_view value) {
   const auto type = kind_of(value);
   if (type == kind::time) return time_at(point_in(content_of(value)));
   if (type == kind::local_time)
+    // We read a local time as if it were in UTC, so its clock stays and its offset is 0.
     return temporal_value{type, point_in(std::string(content_of(value)) + 'Z')};
   if (type != kind::date && !is_text(type))
     return make_error(errc::malformed, describe(value) + " is no date or time");
@@ -111,6 +112,8 @@ result<temporal_value> parse_temporal(datum_view value) {
 result<datum> datum_of(const temporal_value& value) {
   TALLYMESH_CHECK(within_years(value));
   auto text = contracts::microseconds_text(value.utc().time_since_epoch().count());
+  // Dates and local times have the offset 0, so the text shows their clock. A date keeps the
+  // part before the T, and a local time loses only the Z.
   if (value.type != kind::time) text.erase(text.find(value.type == kind::date ? 'T' : 'Z'));
   return make_datum(value.type, text);
 }
@@ -147,9 +150,11 @@ temporal_value shifted(const temporal_value& start, interval distance) {
   if (distance.type == interval::unit::microseconds) {
     const auto end = start.utc() + chrono::microseconds(distance.count);
     if (start.type == kind::local_time) return {start.type, end};
+    // A date has no offset, so `end` is then a reading of the clock, and not a time in UTC.
     return start.type == kind::date ? time_showing(end) : time_at(end);
   }
-  if (distance.count == 0) return start; // it may be the first of a repeated time
+  // `time_showing` would move a time in a repeated hour to its second occurrence.
+  if (distance.count == 0) return start;
   const auto day = distance.type == interval::unit::days
                        ? start.day() + chrono::days(distance.count)
                        : months_later(start.date(), distance.count);
@@ -159,6 +164,8 @@ temporal_value shifted(const temporal_value& start, interval distance) {
 
 result<temporal_value> modified(const temporal_value& start, datum_view modifier) {
   const auto text = to_lower(trim(to_text(modifier)));
+  // The start of a day in the zone is not always midnight. So the result is a date, and
+  // `start_of_day` finds its first instant if a caller needs it.
   const auto day_type = start.type == kind::local_time ? start.type : kind::date;
   const auto date = start.date();
   if (text == "start of day") return temporal_value{day_type, start.day()};

@@ -111,12 +111,16 @@ datum with_currency(datum_view amount, std::string_view currency) {
 }
 
 std::string_view currency_of(datum_view value) {
+  // Numbers without a currency are never longer than this, and `with_currency` always writes
+  // units of 16 bytes.
   const bool is_amount = is_number(kind_of(value)) && value.size() > long_number_bytes;
   return is_amount ? value.substr(long_number_bytes) : std::string_view();
 }
 
 datum make_boolean(bool truth) { return make_datum(kind::boolean, number{truth ? 1 : 0}); }
 
+/// A literal that is only a date stays a plain text, because `compare` accepts each text that
+/// is exactly a date as one.
 datum make_literal(std::string_view text) {
   const bool has_time =
       text.size() > date_bytes && contracts::is_date(text.substr(0, date_bytes));
@@ -183,10 +187,14 @@ result<int> compare(datum_view left, datum_view right) {
   const bool has_literal = left_kind == kind::time_literal || right_kind == kind::time_literal;
   if (has_literal && is_text(left_kind) && is_text(right_kind))
     return compare_texts(left, right);
+  // Apart from numbers, two values of one kind have the order of their contents, because dates
+  // and times are written with a fixed width, and times in UTC.
   if (left_kind == right_kind || is_written_as(left_kind, right)
       || is_written_as(right_kind, left))
     return content_of(left).compare(content_of(right));
   if (!is_temporal(left) || !is_temporal(right)) return incomparable(left, right);
+  // A local time is in no zone. So we compare it with the other value as a clock shows both,
+  // and convert to UTC only if neither is a local time.
   const auto as_time =
       left_kind == kind::local_time || right_kind == kind::local_time ? local_text : utc_text;
   TALLYMESH_TRY(const auto left_time, as_time(left));

@@ -49,7 +49,9 @@ result<datum> calculate(datum_view left_value, char symbol, datum_view right_val
   if (right.units == 0)
     return invalid("division by zero; x / nullif(y, 0) gives NULL for such rows");
   if (symbol == '%') return checked_datum(type, remainder(left, right));
-  // Types belong to values here, not to expressions, so truncating integers would be erratic.
+  // The quotient of two integers is a decimal, too. Types belong to values here, not to
+  // expressions. So if we truncated it as other databases do, the same expression could
+  // truncate in some rows and not in others.
   return checked_datum(kind::decimal, divide(left, right));
 }
 
@@ -98,6 +100,8 @@ result<datum> round_to(arguments args) {
 
 // --- CAST
 
+/// It also reads texts. So `as_integer` and `as_boolean` can convert SQLite's own integers,
+/// such as the result of count() or of a comparison, which `datum_in` returns as texts.
 result<datum> as_decimal(arguments args) {
   const auto type = kind_of(args[0]);
   std::optional<number> exact;
@@ -222,6 +226,8 @@ void time_of_query(sqlite3_context* context, int, sqlite3_value**) {
   set_result(context, make_datum(kind::time, utc));
 }
 
+/// `plain_integer` and `plain_truth` return SQLite's own integers, for places that SQLite reads
+/// itself, such as LIMIT and WHERE.
 void plain_integer(sqlite3_context* context, int, sqlite3_value** values) {
   const auto value = datum_in(values[0]);
   if (kind_of(value) == kind::null) return;
@@ -248,6 +254,7 @@ int collate(void* state, int left_size, const void* left, int right_size, const 
   const auto order = compare(first, second);
   if (order) return *order;
   static_cast<query_state*>(state)->fail(order.error());
+  // A collation must return some order. It does not matter which, since the query has failed.
   return first.compare(second);
 }
 
@@ -283,10 +290,12 @@ void add_to_sum(sqlite3_context* context, int, sqlite3_value** values) {
   if (!term) return fail(context, term.error());
   const auto total = Sign > 0 ? add(sum->total(), *term) : subtract(sum->total(), *term);
   if (!total) return fail(context, too_many_digits());
+  // `add` keeps the larger scale of its operands, unless it has dropped decimals.
   const bool has_lost_digits =
       sum->has_lost_digits || total->scale < sum->scale || total->scale < term->scale;
   // The rounding error of a large term would stay in the sum of the small ones that follow.
   if (Sign < 0 && has_lost_digits) return fail(context, too_many_digits());
+  // When all rows have left the frame of a window, the next ones may have another currency.
   const auto* currency = sum->count == 0 ? nullptr : sum->currency;
   if (const auto term_currency = currency_of(value); !term_currency.empty()) {
     if (currency == nullptr)

@@ -47,7 +47,8 @@ std::optional<number> widened(number exact, int scale) {
   return checked(units, scale);
 }
 
-/// Gives both the same scale. False if one does not fit then.
+/// Gives both the same scale. False if one does not fit then. The number that is widened loses
+/// `is_rounded`, so callers read that flag first.
 bool align(number& left, number& right) {
   if (left.scale == right.scale) return true;
   auto& shorter = left.scale < right.scale ? left : right;
@@ -70,6 +71,7 @@ std::optional<number> shortened(const wide_units& units, int scale) {
   const wide_units magnitude = abs(units);
   int dropped = std::max(scale - number::max_scale, 0);
   wide_units unit = pow(wide_units(10), static_cast<unsigned>(dropped));
+  // Drop one more digit as long as the rounded result would have more than 38.
   for (; magnitude + unit / 2 >= unit * powers_of_ten.back(); ++dropped)
     unit *= 10;
   const auto rounded_units = static_cast<int128>((magnitude + unit / 2) / unit);
@@ -111,11 +113,13 @@ std::optional<number> number::from_text(std::string_view text) {
   const auto exponent = digits == text ? 0 : exponent_in(text.substr(digits.size() + 1));
   if (!exponent || digits.empty() || digits == ".") return std::nullopt;
   const auto point = digits.find('.');
+  // Until the end, the scale can be negative: "1e6" is 1 with the scale -6.
   number read{0, -*exponent};
   for (std::size_t i = 0; i < digits.size(); ++i) {
     if (i == point) continue;
     if (digits[i] < '0' || digits[i] > '9' || read.units >= full_units) return std::nullopt;
     read.units = read.units * 10 + (digits[i] - '0');
+    // Without a point, `point` is npos, and no digit is a decimal.
     if (i > point) ++read.scale;
   }
   if (is_negative) read.units = -read.units;
@@ -126,7 +130,8 @@ std::string number::to_text() const { return contracts::units_text(units, scale)
 
 int compare(number left, number right) {
   if (align(left, right)) return order_of(left.units, right.units);
-  // The one that does not fit has the larger magnitude.
+  // One of them has overflowed when it was widened to the scale of the other. So it has the
+  // larger magnitude, and its sign decides.
   return left.scale < right.scale ? sign_of(left.units) : -sign_of(right.units);
 }
 
@@ -167,7 +172,9 @@ std::optional<number> divide(number left, number right) {
     units = units * 10 + next_digit(rest, divisor);
     ++scale;
   }
+  // A negative scale is left only if the quotient has more than 38 digits before the point.
   if (scale < 0) return std::nullopt;
+  // This is 2 * rest >= divisor, which could overflow.
   if (rest >= divisor - rest) ++units;
   return checked(units * sign_of(left.units) * sign_of(right.units), scale,
                  rest != 0 || left.is_rounded || right.is_rounded);
@@ -184,6 +191,8 @@ number remainder(number left, number right) {
 std::optional<number> rounded(number exact, int decimals, rounding mode) {
   if (decimals >= exact.scale) return widened(exact, decimals);
   const int dropped = exact.scale - decimals;
+  // The powers of ten end at 10^38. If more digits are dropped, that power still makes all
+  // units the rest, but they are always less than half of the true unit.
   const bool drops_all = dropped > number::max_digits;
   const auto unit = powers_of_ten[std::min(dropped, number::max_digits)];
   const auto rest = exact.units % unit;
@@ -191,6 +200,7 @@ std::optional<number> rounded(number exact, int decimals, rounding mode) {
   const bool rounds_away_from_zero = (mode == rounding::half_away_from_zero && is_half)
                                      || (mode == rounding::down && rest < 0)
                                      || (mode == rounding::up && rest > 0);
+  // A number cannot have a negative scale, so 12 hundreds become 1200.
   return widened({exact.units / unit + (rounds_away_from_zero ? sign_of(rest) : 0), decimals},
                  std::max(decimals, 0));
 }

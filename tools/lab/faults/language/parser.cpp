@@ -85,6 +85,7 @@ void parser::read_line(std::string_view line) {
     return fail(line_, 1,
                 "longer than " + std::to_string(script_limits::line_bytes)
                     + " bytes: split this line");
+  // The comment lines at the top describe the script.
   if (script_.statements.empty() && !has_nodes_ && line.starts_with("#")) {
     line.remove_prefix(std::min(line.find_first_not_of("# "), line.size()));
     if (!line.empty()) script_.about.emplace_back(line);
@@ -120,6 +121,8 @@ void parser::read_line_of_words(words& words) {
   if (keyword == "always") return read_statement(words, kind::always);
   if (keyword == "within") return read_statement(words, kind::within);
   if (keyword == "after") return read_statement(words, kind::after_idle);
+  // Only `node`, `party` and `setup` remain. They are no statements, so we keep their text for
+  // `script::text`.
   if (keyword == "node") read_node(words);
   if (keyword == "party") read_party(words);
   if (keyword == "setup") script_.setup.push_back(read_call(words, {}));
@@ -191,6 +194,7 @@ void parser::add_call_to_load(words& words) {
     return words.fail_here("a call belongs to a load: write 'load calls rate 5/s' above it, or "
                            "'setup' to call once");
   above->puts.calls.push_back(read_call(words, above->puts.common_arguments));
+  // The calls belong to the statement of their load, so a reduced script keeps or loses both.
   above->text += '\n' + std::string(words.text());
 }
 
@@ -297,6 +301,7 @@ void parser::read_load(words& words, load& into) {
                        : "after the rate may stand size, from and until, in this order");
 }
 
+/// `lasting` is null if no `for` may follow. It is not written here.
 void parser::read_quality(words& words, line_quality& into, std::optional<duration>* lasting) {
   bool any = false;
   while (!words.failed() && !words.at_end()) {
@@ -311,6 +316,7 @@ void parser::read_quality(words& words, line_quality& into, std::optional<durati
     else if (any && lasting && words.next_is("for"))
       break;
     else
+      // This word is none of the four, so the call fails with a message that lists them.
       words.one_of("how the line is", {"delay", "loss", "duplicate", "slow"});
     any = true;
   }
@@ -571,6 +577,7 @@ void parser::finish() {
                       + duration_text(script_.heal)
                       + " it holds anyway: write a shorter time, or heal later");
     if (parsed_statement.type == statement::kind::every)
+      // An upper bound, which ignores `from` and `until`.
       repetitions += static_cast<std::size_t>(script_.heal / parsed_statement.when) + 1;
     if (parsed_statement.type == statement::kind::load
         && parsed_statement.puts.from >= script_.heal)
@@ -634,6 +641,8 @@ void parser::check_balances_can_be_read() {
 /// Plays the script's `add`, `remove` and `rekey` through, and refuses those that are
 /// impossible at their time.
 void parser::check_members() {
+  // Added nodes have the highest numbers, so the founders are the first ones, and `next` is the
+  // number that the next added node must have.
   auto next = script_.founders();
   std::vector<bool> votes(next, true);
   votes.resize(script_.nodes);
@@ -659,6 +668,8 @@ void parser::check_members() {
 void parser::check_byzantine() {
   const auto unreliable = script_.unreliable();
   if (unreliable.size() <= script_.faulty()) return;
+  // To tolerate f faulty nodes, a mesh needs 3f + 1 voters, besides the nodes that do not count
+  // among its fewest voters.
   for (const auto& each : script_.statements)
     if (makes_faulty(each.does.kind))
       return fail(each.line, 1,

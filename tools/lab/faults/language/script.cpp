@@ -164,6 +164,7 @@ std::vector<timed_act> timeline(const script& script) {
     if (each.type == statement::kind::link) acts.push_back({duration(0), &each.does, &each});
     if (each.type == statement::kind::at) acts.push_back({each.when, &each.does, &each});
     if (each.type == statement::kind::every)
+      // Without `from`, the first repetition comes after one period, and not at time 0.
       for (auto at = each.from.value_or(each.when);
            at < script.heal && (!each.until || at <= *each.until); at += each.when)
         acts.push_back({at, &each.does, &each});
@@ -197,6 +198,7 @@ static std::string in_words(const node_set& set) {
     switch (selector.kind) {
     case scope::node: {
       auto last = i;
+      // A run of consecutive nodes is written as "n1 to n4", or as "n1, n2" if it has only two.
       while (last + 1 < set.size() && set[last + 1].kind == scope::node
              && set[last + 1].number == set[last].number + 1)
         ++last;
@@ -229,6 +231,7 @@ static std::string in_words(const node_set& set) {
 static std::string percent(std::uint64_t ppm) {
   auto text = std::to_string(ppm / 10'000);
   if (const auto rest = ppm % 10'000) {
+    // One percent is 10,000 ppm. Adding that keeps the leading zeros of the four decimals.
     auto digits = std::to_string(10'000 + rest).substr(1);
     digits.erase(digits.find_last_not_of('0') + 1);
     text += "." + digits;
@@ -291,6 +294,7 @@ static std::string in_words(byzantine_habit habit) {
 
 static std::string in_words(const act& action) {
   const auto first = action.sets.empty() ? std::string() : in_words(action.sets.front());
+  // In the order of `disk_fault` and of `crash_point`.
   static constexpr const char* disks[] = {"is full", "fails with an I/O error",
                                           "writes only half of the data and fails", "is slow"};
   static constexpr const char* point_names[] = {"before commit ", "after commit ",

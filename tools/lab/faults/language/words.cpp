@@ -95,6 +95,8 @@ std::string quote(std::string_view word) {
 std::string nearest(std::string_view wrong, const std::vector<std::string_view>& known) {
   std::string_view best;
   std::size_t min_changes = 3; // at most two changes
+  // Any short word can be made from any other by replacing all its letters, so a suggestion
+  // needs fewer changes than it has letters.
   for (const auto each : known)
     if (const auto changes = distance(wrong.substr(0, 40), each);
         changes < min_changes && changes < each.size()) {
@@ -285,6 +287,7 @@ std::uint64_t words::parts_per_million(std::string_view example) {
     const auto parsed = take_decimal(text);
     if (parsed && text == "%" && *parsed <= 100'000'000) {
       ++next_;
+      // `parsed` is in millionths of a percent.
       return static_cast<std::uint64_t>(*parsed / 100);
     }
   }
@@ -365,6 +368,7 @@ std::uint16_t words::node() {
 
 std::string words::new_name() {
   auto name = word("hq");
+  // These words can stand where a node is expected, so a party must not have such a name.
   constexpr std::string_view keywords[] = {"leader", "killed", "stopped",
                                            "random", "for",    "calls"};
   if (!is_name(name))
@@ -387,6 +391,7 @@ void words::argument(call_arguments& into) {
   };
   if (std::ranges::any_of(into, overlaps))
     return fail_here(quote(name) + " is given twice: leave one");
+  // In NAME="A VALUE", the word ends at the equals sign, and the quoted text is the next item.
   into[name] = equals + 1 < text.size() ? text.substr(equals + 1) : quoted("\"SIM cards\"");
 }
 
@@ -405,6 +410,7 @@ bool words::set_item(std::string_view text, node_set& into) {
   if (text == "random") return add({scope::random, 1});
   if (const auto named = party_named(text)) {
     const auto node = parties_[*named].node;
+    // Nodes come first in `parties_`, so only a hosted party has another index than its node.
     if (*named != node)
       fail_here(quote(text) + " has no node: write its host " + parties_[node].name);
     return add({scope::node, node});
@@ -445,6 +451,8 @@ node_set words::set() {
         fail_next("the set does not end: write }");
         return selected;
       }
+      // `set_item` reports its errors at the last word that was read. So we step over the word
+      // first, and step back if it is no item at all.
       ++next_;
       if (!set_item(items_[next_ - 1].text, selected)) {
         --next_;

@@ -30,6 +30,7 @@ namespace {
 
 using namespace tallymesh::faults;
 
+/// The function that this library replaces, usually that of libc.
 template <class F>
 F* next_of(const char* name) {
   return reinterpret_cast<F*>(::dlsym(RTLD_NEXT, name));
@@ -153,7 +154,9 @@ private:
     const auto size = ::readlink(link, path, sizeof path - 1);
     if (size < 0) return false;
     path[size] = '\0';
-    return std::strstr(path, " (deleted)") == nullptr; // such a file is lost with the power
+    // The kernel appends this to the path of a file that was removed while it is open. Such a
+    // file is lost with the power, so it does not count as part of the data directory.
+    return std::strstr(path, " (deleted)") == nullptr;
   }
   bool name_of(const char* path, file_name& name) const {
     if (std::strncmp(path, data_, data_size_) != 0) return false;
@@ -231,6 +234,7 @@ ssize_t write_data(int descriptor, const iovec* parts, int count, off_t offset, 
     errno = EIO;
     return -1;
   case disk_state::torn: {
+    // At most half of the data reaches the file, and then the write fails.
     const auto half = size_of(parts, count) / 2;
     const auto some = half < parts[0].iov_len ? half : parts[0].iov_len;
     const auto at = position(descriptor, offset);
@@ -242,6 +246,7 @@ ssize_t write_data(int descriptor, const iovec* parts, int count, off_t offset, 
   default:
     break;
   }
+  // The lock covers the write and its record, so the log has the writes in their real order.
   const std::scoped_lock until_recorded(self);
   const auto at = self.records() ? position(descriptor, offset) : 0;
   const auto done = direct();
@@ -407,6 +412,7 @@ int unlinkat(int directory, const char* file, int flags) noexcept {
 }
 
 ssize_t send(int descriptor, const void* buffer, size_t size, int flags) {
+  // `is_link` takes a system call, so we ask it only while a crash at a send is planned.
   auto* control = process_state().control();
   if (control
       && ((control->before_send <= 0 && control->after_send <= 0)

@@ -66,6 +66,8 @@ struct byzantine_nodes::state {
     clock::time_point when;
     std::uint64_t order;
     std::function<void()> callback;
+    /// Reversed, because a priority queue has the greatest element on top, and we want the
+    /// earliest.
     bool operator<(const timer& other) const {
       return when != other.when ? when > other.when : order > other.order;
     }
@@ -119,6 +121,7 @@ byzantine_nodes::byzantine_nodes(const signing_domain& domain, std::vector<membe
     shared.vote_keys.push_back(each.vote.public_part());
   shared.enemy.emplace(shared.around(),
                        simulation::random_source(simulation::mix(seed ^ 0x747261697473)));
+  // They begin without a strategy (0), and behave correctly until `add_habit`.
   for (const auto each : members)
     shared.enemy->enlist(
         each, 0, ed25519_credentials(each, domain, shared.mesh[each].vote, shared.vote_keys));
@@ -361,6 +364,7 @@ void byzantine_nodes::state::post(node_index from, node_index to,
     const bool is_backward = each.from == to && each.to == from;
     if (!is_forward && !is_backward) continue;
     auto* side = is_forward ? &each.far : &each.near;
+    // A packet of the adversary names no epoch, so it gets the last one that its node has used.
     if (!say(*side, data_frame(make_frame(packet->content, epochs[from])))) each.broken = true;
     return;
   }

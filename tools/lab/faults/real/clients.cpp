@@ -51,6 +51,8 @@ clients::clients(const script& script, std::uint64_t seed,
                  std::vector<client::http_target> gateways, clock::time_point began,
                  const std::vector<account_gateways>& accounts)
     : script_(script), began_(began), chance_(simulation::mix(seed ^ 0x636C69656E74)) {
+  // The script's parties begin with its nodes, so the number of a node is also the index of its
+  // client.
   for (auto& each : gateways) {
     clients_.emplace_back();
     clients_.back().node = script.parties[clients_.size() - 1].node;
@@ -100,6 +102,7 @@ void clients::plan(const load& load, const std::vector<std::size_t>& sharing) {
   const auto unreliable = script_.byzantine();
   const auto until = std::min(load.until.value_or(script_.heal), script_.heal);
   const auto gap_us = static_cast<std::int64_t>(1'000'000 / load.rate_per_s);
+  // The gaps are random, and on average they give the rate.
   for (auto when = load.from; when < until;
        when +=
        duration(std::max<std::int64_t>(1, chance_.between(gap_us / 2, gap_us * 3 / 2)))) {
@@ -190,8 +193,9 @@ void clients::work(submitter& self) {
   }
 }
 
-/// Submits the open operations. Called with the lock, which is released during the request.
-/// Meanwhile, other threads only append to them. False if there was no answer.
+/// Submits the oldest unanswered operations. Called with the lock, which is released during the
+/// request. Meanwhile, other threads only append to `self.unanswered`, so the line numbers in
+/// the answer stay valid. False if no operation has got its final answer.
 bool clients::hand_in(client::connection& connection, submitter& self) {
   std::string lines;
   std::size_t count = 0;

@@ -38,6 +38,7 @@ bool history_falsifier::concerns(const wire_message& message) {
 /// Offers an invented checkpoint, or none at all. Beside the invented one it offers the true
 /// one, because only then is the node asked for chunks.
 void history_falsifier::falsify_offer(std::vector<checkpoint_id>& served) {
+  // Chances are per mille.
   if (served.empty() || chance_.chance(100)) return served.clear();
   auto invented = served.back();
   if (chance_.chance(500))

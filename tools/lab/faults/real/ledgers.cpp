@@ -32,6 +32,7 @@ result<void> read_changes(client::connection& connection, const std::string& key
       return make_error(errc::malformed, "row " + key + " was changed at height "
                                              + std::to_string(height)
                                              + ", which the node does not show");
+    // The copy has all blocks from height 1 on.
     into.blocks[height - 1].operations.push_back(each.operation);
   }
   return {};
@@ -76,6 +77,7 @@ result<void> read_table_changes(client::connection& connection, const std::strin
     TALLYMESH_TRY(const auto page,
                   connection.changes(table, {{"limit", 100}, {"before", before}}));
     for (const auto& each : page.changes)
+      // Retirements and migrations are made by the chain, and not by a call.
       if (each.action != "retire" && !each.migration)
         TALLYMESH_CHECK(add_call(each.operation, each.height, into));
     if (!page.next) return {};

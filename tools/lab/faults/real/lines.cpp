@@ -24,7 +24,8 @@ constexpr int max_chunks_at_once = 8;
 /// Limit for waiting data in one direction. Above it, the proxy stops reading. It is the
 /// largest send buffer of Linux, and allows 200 MB/s with a delay of 20 ms.
 constexpr std::size_t held_bytes = 4 * 1024 * 1024;
-/// The same with a limited bandwidth. Waiting data stays slow after the line is restored.
+/// The same with a limited bandwidth. It is smaller, because data that waits keeps its late
+/// time of arrival after the line is restored.
 constexpr std::size_t narrow_held_bytes = 1024 * 1024;
 
 duration line_time() {
@@ -49,6 +50,7 @@ struct flow {
   std::deque<chunk> held;
   tcp_stream timing; ///< has a write for each chunk
   std::size_t bytes = 0, limit_bytes = held_bytes;
+  /// With a limited bandwidth: when the chunks so far have passed the line.
   duration free_at{};
   bool ended = false; ///< the sender closed
 };
@@ -194,13 +196,16 @@ void lines::state::run() {
       };
       watch(pipe.out, near, far);
       watch(pipe.back, far, near);
-      // A closed socket is always ready, so it is left out while nothing is due.
+      // `ppoll` reports a closed socket even if we ask for no event, and we would spin. So a
+      // socket from which we want nothing now is left out, by a negative descriptor.
       all.push_back({near != 0 ? pipe.near : -1, near, 0});
       all.push_back({far != 0 ? pipe.far : -1, far, 0});
     }
     const timespec limit{0, std::chrono::nanoseconds(wait).count()};
     if (::ppoll(all.data(), all.size(), &limit, nullptr) < 0 && errno != EINTR) return;
     if (all[0].revents != 0) wake.drain();
+    // `all` has the waker, the listeners, and then two entries for each connection. So new
+    // connections are accepted only after this loop.
     const auto* polled = all.data() + 1 + listeners.size();
     for (auto each = connections.begin(); each != connections.end(); polled += 2) {
       const bool has_old_target = each->target != target_of(each->port);

@@ -75,6 +75,7 @@ malicious_clients::~malicious_clients() {
 
 void malicious_clients::flood_operations(std::uint16_t node, std::uint64_t rate_per_s,
                                          duration lasting) {
+  // The number of earlier floods gives each one other random numbers.
   threads_.emplace_back([this, node, rate_per_s, lasting, seed = seed_ + threads_.size()] {
     client::connection over(gateways_[node]);
     simulation::random_source chance(simulation::mix(seed ^ 0x666C6F6F64));

@@ -17,6 +17,7 @@ public:
   void sleep_until(clock::time_point when) {
     std::this_thread::sleep_until(when);
     const auto late = std::chrono::duration<double>(clock::now() - when).count();
+    // A moving average, in which the newest delay counts for a sixteenth.
     lateness_ += (std::max(late, 0.0) - lateness_) / 16;
   }
 
@@ -33,7 +34,8 @@ public:
     return std::max({1.0, load_, lateness_ / 0.020});
   }
 
-  /// Extends a deadline that is meant for an idle machine.
+  /// Extends a deadline that is meant for an idle machine: by `margin` even there, and by
+  /// `max_slowness` at most.
   template <class Duration>
   Duration stretched(Duration quiet_machine) {
     const auto factor = std::min(max_slowness, slowness() * margin);

@@ -77,6 +77,8 @@ private:
     clock::time_point when;
     std::uint64_t order;
     std::function<void()> callback;
+    /// Reversed, because a priority queue has the greatest element on top, and we want the
+    /// earliest.
     bool operator<(const task& other) const {
       return when != other.when ? when > other.when : order > other.order;
     }
@@ -133,6 +135,7 @@ private:
   void check_balances();
   void check_memory();
   bool honest(std::uint16_t node) const { return mesh_->honest(node); }
+  /// A removed node runs on, but we do not expect it to follow the chain.
   bool has_all_blocks(std::uint16_t node) const {
     return honest(node) && !removed_.contains(node);
   }
@@ -234,6 +237,7 @@ result<real_outcome> real_run::run() {
   if (!accounts) return accounts.error();
   TALLYMESH_TRY(party_gateways_, mesh_->gateways_of_parties());
   TALLYMESH_TRY(settled_by_setup_, make_setup_calls(script_, party_gateways_, all_up_within));
+  // Time 0 of the script is only now, when the mesh runs and the setup is done.
   began_ = clock::now();
   clients_ =
       std::make_unique<clients>(script_, options_.seed, party_gateways_, began_, *accounts);
@@ -350,6 +354,7 @@ std::vector<std::optional<api::status>> real_run::statuses(std::chrono::millisec
         client::connection connection(mesh_->gateway(i), {.timeout = timeout});
         if (auto status = connection.status()) answers[i] = std::move(*status);
       });
+  // Destroying the threads waits for them.
   workers.clear();
   return answers;
 }
@@ -470,15 +475,17 @@ void real_run::apply(const act& action) {
   }
 }
 
-/// Sends one node's vote. It waits only briefly, because other acts must happen on time. A vote
-/// keeps its id unless it is refused, so a later call gets the receipt.
+/// Sends the vote of one node on the oldest open decision; each call takes the next node. It
+/// waits only briefly, because other acts must happen on time. A vote keeps its id unless it is
+/// refused, so a later call gets the receipt.
 void real_run::vote_on_decision() {
   if (decisions_.empty()) return;
   next_voter_ = (next_voter_ + 1) % admitted_;
   const auto voter = next_voter_;
   const auto verb = decisions_.front()->kind;
   const auto subject = decisions_.front()->sets[0][0].number;
-  // The subject may lose its links before it has the receipt.
+  // The node that the decision is about does not vote, because it may lose its links before it
+  // has the receipt.
   if (voter == subject || removed_.contains(voter) || !mesh_->running(voter)
       || mesh_->stopped(voter))
     return;
@@ -515,6 +522,7 @@ void real_run::finish_decision() {
   if (verb == verb::rekey)
     if (const auto done = mesh_->use_new_key(node); !done)
       report(std::nullopt, done.error().context);
+  // `use_new_key` has ended the node. It starts again, unless it was down before.
   if (verb == verb::add || !down_.contains(node)) start(node);
 }
 
@@ -569,6 +577,7 @@ void real_run::restore(const act& action, const node_numbers& targets) {
 }
 
 void real_run::wipe(const act& action, const node_numbers& targets) {
+  // `kill` only schedules the restart, so the data is gone by then.
   kill(targets, action.lasting.value_or(duration(restarted_after)));
   for (const auto each : targets) {
     std::error_code code;
@@ -594,6 +603,7 @@ std::string real_run::why_not_joined(std::uint16_t node) {
   log << std::ifstream(tally::log_file(mesh_->directory_of(node))).rdbuf();
   if (log.view().find("joined from the checkpoint") == std::string_view::npos)
     return name + " has not joined from a checkpoint";
+  // We read the ledger only to see that the node can show all of it.
   const auto history = read_ledgers({{node, mesh_->gateway(node)}});
   return history ? "" : name + " lacks history: " + history.error().context;
 }
@@ -625,9 +635,12 @@ void real_run::set_lines(const act& action) {
 }
 
 void real_run::start(std::uint16_t node) {
+  // A newcomer starts only when it is admitted.
   if (node >= admitted_ || mesh_->running(node)) return;
   const auto disk = static_cast<disk_state>(mesh_->control(node).disk.load());
   const bool fails = disk != disk_state::well && disk != disk_state::slow;
+  // From now on, an end of the node is an error, unless its disk still fails or a crash is
+  // still planned.
   if (!fails && !armed_.contains(node)) may_die_.erase(node);
   down_.erase(node);
   if (auto up = mesh_->start(node); !up) report(std::nullopt, up.error().context);
@@ -676,6 +689,7 @@ void real_run::check_actor(const actor_killer::killed& victim, pid_t process,
     if (!gone) tell(mesh_->name_of(victim.node) + "'s " + victim.actor + " runs again");
     return;
   }
+  // A stopped node cannot restart its actor, so we keep waiting.
   if (clock::now() - since > pace_.stretched(clock::duration(actor_runs_within))
       && !mesh_->stopped(victim.node))
     return report(std::nullopt, mesh_->name_of(victim.node) + "'s " + victim.actor
@@ -754,6 +768,7 @@ void real_run::check_processes() {
   for (std::uint16_t i = 0; i < admitted_; ++i) {
     if (down_.contains(i) || mesh_->running(i)) continue;
     down_.insert(i);
+    // At a planned crash, the preloaded library sends SIGKILL, so it counts as a kill.
     outcome_.kills += armed_.erase(i);
     const auto last = tally::last_lines(tally::log_file(mesh_->directory_of(i)), 1);
     tell(mesh_->name_of(i) + " has ended: " + last);
@@ -790,6 +805,7 @@ std::vector<real_run::node_height> real_run::heights() {
     const auto& status = answers[i];
     if (!status) return {};
     found.push_back({i, status->executed_height});
+    // With Byzantine nodes, evidence is expected.
     if (status->evidence > 0 && script_.byzantine().empty())
       report(check::no_double_vote, mesh_->name_of(i) + " has evidence of contradicting votes");
   }
@@ -837,6 +853,7 @@ std::string real_run::why_not_settled() {
   }
   for (const auto each : joining_)
     if (auto why = has_all_blocks(each) ? why_not_joined(each) : ""; !why.empty()) return why;
+  // The checks above take time, in which the heights may have changed.
   if (heights() != all) return "there are still new blocks";
   settled_ = all;
   return {};
@@ -856,6 +873,8 @@ void real_run::settle() {
     why = why_not_settled();
     if (why.empty()) break;
     if (clock::now() > end) {
+      // The reason has the heights or the number of open operations, so we take another reason
+      // than at the last deadline for progress.
       if (why == before || extensions == max_extensions) break;
       ++extensions;
       before = why;
@@ -940,7 +959,8 @@ void real_run::check_ledgers(int rounds_left) {
   for (const auto* each : script_.calls())
     called_contracts.insert(each->contract);
   const auto copies = read_ledgers(honest_gateways(), called_contracts);
-  // Operations of the nodes themselves can add blocks while the ledgers are read.
+  // Operations of the nodes themselves can add blocks while the ledgers are read. The copies
+  // could then differ, or reading them could fail, so we let the mesh settle and read again.
   if (rounds_left > 1 && heights_in_the_end() != settled_) {
     settle();
     if (outcome_.passed()) check_ledgers(rounds_left - 1);

@@ -83,8 +83,9 @@ result<std::string> read_token(const fs::path& node_directory, const std::string
   return text.substr(0, text.find('\n'));
 }
 
-/// Each pair of nodes needs four sockets of this process, so the usual soft limit of 1,024
-/// files ends at about 20 nodes.
+/// Each pair of nodes needs four sockets of this process: a listening one for each direction,
+/// and the two ends of the proxy. So the usual soft limit of 1,024 files ends at about 20
+/// nodes.
 result<void> allow_sockets_for(std::uint16_t nodes) {
   constexpr rlim_t other_files = 512;
   const auto needed = 2 * rlim_t{nodes} * nodes + other_files;
@@ -183,6 +184,7 @@ result<std::vector<client::http_target>> real_mesh::gateways_of_parties() const 
   std::vector<client::http_target> gateways;
   for (const auto& each : plan_.parties) {
     auto& target = gateways.emplace_back(gateway(each.node));
+    // The first parties are the nodes, whose gateways have the right token already.
     if (gateways.size() <= size()) continue;
     TALLYMESH_TRY(target.token, read_token(directory_of(each.node), "admin@" + each.name));
   }
@@ -198,7 +200,8 @@ result<void> real_mesh::set_up(std::uint16_t nodes) {
   nodes_.resize(nodes);
   for (std::uint16_t i = 0; i < nodes; ++i)
     if (auto done = read_addresses(i); !done) return done.error();
-  // `tally init` has made folders and keys for all nodes. Newcomers are cut out of genesis.
+  // `tally init` has made folders and keys for all nodes. Newcomers are cut out of genesis,
+  // each from its [[node]] to the end of the [[account]] that follows.
   for (const auto each : plan_.newcomers) {
     const auto from = find_node(genesis_, name_of(each));
     const auto account = genesis_.find("[[account]]", from);
@@ -224,6 +227,7 @@ result<void> real_mesh::set_up(std::uint16_t nodes) {
 result<void> real_mesh::write_number(std::uint16_t node) {
   const auto file = directory_of(node) / "node.toml";
   TALLYMESH_TRY(const auto config, read_text(file));
+  // A newcomer, or a node that has changed its key before, has the number already.
   if (config.starts_with("number")) return {};
   return write_text(file, "number = " + std::to_string(node) + '\n' + config
                               + "\n[link]\nlisten = \"127.0.0.1:"
@@ -305,6 +309,8 @@ result<std::vector<std::uint16_t>> real_mesh::redirect(std::uint16_t node,
                                                        const std::string& name, bool open) {
   std::vector<std::uint16_t> ports(size());
   std::map<std::string, std::uint16_t> by_name;
+  // Newcomers have the last numbers. Genesis has no address of theirs to replace, so they get
+  // no lines.
   for (std::uint16_t peer = 0; peer < size() - plan_.newcomers.size(); ++peer) {
     if (peer == node) continue;
     const auto port =
@@ -335,6 +341,8 @@ result<void> real_mesh::prepare_twin(std::uint16_t node) {
   const auto old = "127.0.0.1:" + std::to_string(nodes_[node].gateway.port);
   if (const auto at = config->find(old); at != config->npos)
     config->replace(at, old.size(), "127.0.0.1:" + std::to_string(*gateway));
+  // The copied configuration names the genesis of the first process. `redirect_links` expects
+  // the shared one, and replaces it by that of the twin.
   const auto mine = "../genesis-" + first + ".toml";
   if (const auto at = config->find(mine); at != config->npos)
     config->replace(at, mine.size(), "../genesis.toml");
@@ -429,6 +437,7 @@ result<void> real_mesh::start(std::uint16_t node) {
 bool real_mesh::running(std::uint16_t node) {
   auto& member = nodes_[node];
   if (!member.process) return false;
+  // The memory of a process cannot be read after its end, so each call notes the peak so far.
   peak_memory(node);
   if (!member.process->wait_for_end(std::chrono::milliseconds(0))) return true;
   member.process.reset();
@@ -438,7 +447,9 @@ bool real_mesh::running(std::uint16_t node) {
 
 void real_mesh::kill(std::uint16_t node) {
   if (!running(node)) return;
-  // A kill between a change and its record would leave an incomplete log.
+  // A kill between a change and its record would leave an incomplete log. So if the node
+  // records, we first take the lock of its log. A stopped node may hold that lock, and must
+  // continue to release it.
   const file_descriptor log(::open(nodes_[node].record.c_str(), O_RDONLY | O_CLOEXEC));
   if (log) {
     resume(node);
