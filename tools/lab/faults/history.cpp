@@ -80,9 +80,10 @@ void check_operations(const client_history& clients, const ledger_copy& ledger,
         findings.push_back(
             {check::exactly_once, "operation " + each + " ran twice on " + name_of(ledger.node)
                                       + ", again at height " + std::to_string(block.height)});
-  for (const auto& [name, entry] : clients.entries())
-    if (entry.acknowledged && (entry.call.empty() || entry.node == ledger.node)
-        && ran.contains(name) == !entry.refusal.empty()) {
+  for (const auto& [name, entry] : clients.entries()) {
+    const bool is_checked_here = entry.call.empty() || entry.node == ledger.node;
+    const bool should_have_run = entry.refusal.empty();
+    if (entry.acknowledged && is_checked_here && ran.contains(name) != should_have_run) {
       findings.push_back(
           {check::no_lost_ack,
            "operation " + name + ", acknowledged by " + name_of(entry.node) + " at "
@@ -91,6 +92,7 @@ void check_operations(const client_history& clients, const ledger_copy& ledger,
                + name_of(ledger.node)});
       break; // one for each ledger is enough
     }
+  }
 }
 
 /// All operations of the clients are valid, but a wrong clock can make them expire.

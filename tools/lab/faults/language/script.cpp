@@ -134,9 +134,9 @@ std::vector<std::uint16_t> script::nodes_of(const load& load) const {
 }
 
 std::optional<std::uint16_t> script::home_of(const load& load) const {
-  const auto unreliable = byzantine();
+  const auto excluded = byzantine();
   for (const auto each : nodes_of(load))
-    if (std::find(unreliable.begin(), unreliable.end(), each) == unreliable.end()) return each;
+    if (std::find(excluded.begin(), excluded.end(), each) == excluded.end()) return each;
   return std::nullopt;
 }
 

@@ -998,6 +998,8 @@ std::optional<double> real_run::when_logged(const std::string& line) const {
 /// The timeline with the warnings and errors from all logs, sorted by time. Lines of a node
 /// with a wrong clock are at the wrong place.
 std::string real_run::timeline_with_logs() const {
+  // Lines of both kinds begin with their time, which we replace.
+  static constexpr std::size_t timeline_time_bytes = 10, log_time_bytes = 24;
   std::multimap<double, std::string> all;
   const auto each_line = [](std::istream& in, const auto& take) {
     for (std::string line; std::getline(in, line);)
@@ -1006,13 +1008,13 @@ std::string real_run::timeline_with_logs() const {
   std::istringstream lines(timeline_);
   each_line(lines, [&](const std::string& line) {
     all.emplace(std::strtod(line.c_str(), nullptr),
-                line.substr(std::min<std::size_t>(10, line.size())));
+                line.substr(std::min(timeline_time_bytes, line.size())));
   });
   for (std::uint16_t i = 0; i < mesh_->size(); ++i) {
     std::ifstream log(tally::log_file(mesh_->directory_of(i)));
     each_line(log, [&](const std::string& line) {
       const auto at = when_logged(line);
-      const auto text = line.substr(std::min<std::size_t>(24, line.size()));
+      const auto text = line.substr(std::min(log_time_bytes, line.size()));
       for (const auto* level : {"warn", "error", "critical"})
         if (at && text.starts_with(level))
           all.emplace(*at, mesh_->name_of(i) + " logs " + text);
