@@ -123,6 +123,8 @@ void publish_history(const actor_state& state) {
   const auto number = [](std::uint64_t amount) { return static_cast<std::int64_t>(amount); };
   introspection::history_report report;
   report.stuck_at = number(state.restorer->stuck_at(node::now().monotonic_ms));
+  // Blocks are scarce if at most f voters hold them, or only one (S41.7). With fewer than four
+  // voters, f + 1 is 1, which alone would not report a last copy.
   if (const auto [heights, copies] = state.holdings.scarcest(voters, given_up);
       copies < std::max<std::size_t>(witnesses_of(context), 2)) {
     report.scarce_first = number(heights.first);
@@ -185,6 +187,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context,
   storage::allow_archive_reads();
   using node::epoch_number;
   auto& state = self->state;
+  // Messages of peers reach their handlers only through `dispatch`, which knows the sender.
   const auto sender = [self] { return self->state.peers.current_peer(self).value(); };
   return {
       [=, &state](node::wired_atom, const node::wiring_ptr& wired) {

@@ -94,6 +94,7 @@ void joiner::store_chunks(std::int64_t now_ms) {
   check_step(loader_->add(std::exchange(unstored_, {})));
   unstored_bytes_ = 0;
   stored_ms_ = now_ms;
+  // Loading counts only up to 99 %, because the indexes must still be built.
   context_.joining.set({checkpoint_->height, static_cast<int>(99 * loader_->progress().chunks
                                                               / checkpoint_->chunks)});
 }
@@ -128,6 +129,8 @@ bool joiner::add_entries() {
         return true;
       }));
   if (!entries.empty()) check_step(loader_->add_entries(entries));
+  // If the walk has stopped early, the next step continues in this table at `next_key`.
+  // Otherwise it begins the next table, for which the key is empty.
   next_key_ = next_key.value_or(bytes());
   if (!next_key) unindexed_.pop_back();
   return false;
@@ -141,6 +144,7 @@ joiner::stage joiner::work(bool has_peer, std::int64_t now_ms) {
   }
   const auto witnesses = witnesses_of(context_);
   const auto chosen = offers_.choose(witnesses, checkpoint_);
+  // After a restart, `checkpoint_` is known from the disk, but the loader is not open yet.
   if (chosen && (!loader_ || chosen != checkpoint_)) begin(*chosen);
   if (!loader_ && !gives_up(has_peer, now_ms)) return stage::waits;
   if (!loader_) {

@@ -54,6 +54,7 @@ void erase_result(const block_orders& orders, execution& result,
   for (std::uint32_t index = 0; index < result.changes.size(); ++index) {
     auto& each = result.changes[index];
     if (!orders.covers(each, index)) continue;
+    // Receipts are in the order of their positions, and each change has one.
     auto& origin =
         *std::ranges::lower_bound(result.receipts, each.position, {}, &receipt::position);
     erase_rows(each);
@@ -62,6 +63,8 @@ void erase_result(const block_orders& orders, execution& result,
   }
   for (auto& each : result.receipts) {
     if (contract_executor::is_erased_refusal(each)) origins.emplace(each.author, each.id);
+    // A source names a row that the action has read: the name of its table, a zero byte, and
+    // its key.
     const auto is_erased = [&](bytes_view source) { // see result_source
       const auto table = as_text(source).substr(0, as_text(source).find('\0'));
       return table.size() < source.size()
@@ -74,7 +77,8 @@ void erase_result(const block_orders& orders, execution& result,
 }
 
 /// Erases the arguments of the operations in `origins`, and of those that name an erased row.
-/// An operation without a receipt in this block counts as its last one.
+/// An operation without a receipt in this block, such as a deferred one, counts as if it came
+/// after all others of the block.
 void erase_batches(const block_orders& orders, const contracts::contract_set& rules,
                    const std::set<operation_name>& origins, verified_block& block) {
   std::map<operation_name, std::uint32_t> positions;

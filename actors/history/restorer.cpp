@@ -9,6 +9,7 @@
 
 namespace tallymesh::history {
 
+// How long an item may take before `stuck_at` reports it, or a start is requested again.
 static constexpr std::int64_t patience_ms = 60'000;
 
 void restorer::stop() {
@@ -36,6 +37,7 @@ void restorer::fetch_from(block_height first, std::int64_t now_ms) {
   stored_bytes_ = 0;
   const auto missing =
       node::value_or_end(context_.ledger->catalogue.missing_from(first), "ledger");
+  // A new order must not restart the download of the blocks that are already under way.
   if (!verifier_ || !missing || missing->first != item_.number) begin_next(now_ms);
 }
 
@@ -114,12 +116,15 @@ void restorer::store(std::vector<verified_block> blocks) {
   auto done = put(batches);
   if (done) done = catalogue.restore(commits);
   if (!done) node::end_process(done.error(), "history");
+  // `next_` must stay inside this segment, which ends at `item_.height`. After its last block,
+  // `begin_next` then finds nothing missing, and we wait for the next order.
   next_ = std::min(item_.number + blocks.size(), item_.height);
   background::tell(context_, "archiver", background::blocks_fetched{});
 }
 
 void restorer::work(const std::set<node_index>& voters, std::int64_t now_ms) {
-  // The verifier of a start counts its witnesses itself.
+  // `start_verifier` itself counts how many voters have named the same cut. The download would
+  // count any valid answers as witnesses, so SIZE_MAX keeps it from ending the item early.
   download_.set_sources(voters, start_ ? SIZE_MAX : witnesses_of(context_));
   std::set<node_index> others;
   const auto epoch = context_.epoch();

@@ -37,6 +37,7 @@ result<proven_blocks> server::read_blocks(const history_item& item) const {
     return make_error(errc::not_found, "these blocks are not stored");
   TALLYMESH_TRY(auto cut, ledger.catalogue.cut_after(item.number - 1));
   proven_blocks found;
+  // Lanes without a batch (`seq` 0) are left out, because the peer refuses such a tip.
   if (!has_batches)
     std::ranges::copy_if(cut, std::back_inserter(found.cut_before), &lane_tip::seq);
   auto height = item.number;
@@ -88,6 +89,7 @@ std::pair<node_index, fetched_history> server::answer_next() {
   if (at->second.empty()) queues_.erase(at);
 
   const auto began_us = node::processor_us();
+  // If the item cannot be read, `encoded` stays empty, which tells the peer that we lack it.
   bytes encoded;
   if (const auto cached = long_items_.find(peer);
       cached != long_items_.end() && cached->second.first == asked.item && asked.offset > 0) {

@@ -20,6 +20,8 @@ void show_rows(const requester& requester, const rows_arguments& arguments) {
   const auto& context = *requester.self->state.context;
   const auto page = rows(context, arguments, hides ? &session.hidden : nullptr);
   auto entry = audit_entry_of(session, "rows");
+  // The name comes from the operator, and gets into the audit log only if it is that of a
+  // table.
   if (context.in_force.current()->find_table(arguments.table)) entry.table = arguments.table;
   if (page) entry.rows = page->rows.size();
   if (!page) entry.outcome = page.error().name();

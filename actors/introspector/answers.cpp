@@ -301,6 +301,7 @@ namespace {
 /// The key that this name stands for. None if this connection has not received the name.
 std::optional<bytes> place_of(const hidden_places& hidden, const std::string& table,
                               const bytes& name) {
+  // An empty name stands for the start of the table.
   if (name.empty()) return bytes{};
   if (hidden.table == table)
     for (const auto& each : hidden.known)
@@ -379,6 +380,8 @@ result<rows_report> rows(const node::context& context, const rows_arguments& arg
   }
   auto page = fold_rows(*context.ledger, table, std::move(after), limit, salt, each_row);
   if (!page) return page.error();
+  // The rows are not read in one transaction. If the height has changed meanwhile, the caller
+  // sees that the page may mix two states.
   TALLYMESH_TRY(const auto head_after, context.ledger->head());
   rows_report out;
   out.height = head->height;
@@ -521,6 +524,7 @@ result<bool> find_deferred(const node::context& context, const operation_id& id,
       read_bytes += batch->body.size();
       const auto& operations = batch->content.operations;
       const auto found = std::ranges::find(operations, id, &operation::id);
+      // If the batch lacks the id, the index is beyond its operations, and no such one waits.
       if (!waiting.contains(found - operations.begin())) continue;
       out.where = "deferred";
       return true;

@@ -133,6 +133,8 @@ void ask_operation(const requester& requester, const operation_arguments& argume
     }
     requester.answer(*found);
   };
+  // The mempool is asked before the stores are searched. An operation moves from its queue to
+  // the stores, so in the other order we could miss it in both.
   self->request<caf::message_priority::high>(self->state.wired->core.mempool, answer_timeout,
                                              locate_atom::value, *id)
       .then([=](bool waits) { search_stores(waits); },

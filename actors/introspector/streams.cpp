@@ -145,6 +145,7 @@ static bool serve(self_ptr self, stream& stream) {
   }
   auto messages = the_trace.take();
   std::span<traced_message> left(messages);
+  // A trace that ends needs a last answer even if it has no more messages.
   do {
     const auto part = left.first(std::min(left.size(), max_messages_per_answer));
     left = left.subspan(part.size());

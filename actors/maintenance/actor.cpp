@@ -178,12 +178,14 @@ void run_due_tasks(self_ptr self) {
   const auto& context = *state.context;
   const auto began_ms = node::now().monotonic_ms;
   auto local_member = own_entry(context);
+  // Without `local_member`, the node submits nothing, and only tasks with local work run.
   if (local_member
       && is_behind(context)) { // old tables would cause operations that are no longer due
     local_member.reset();
     continue_after(self, behind_retry_ms);
   }
   const auto role = local_member ? std::optional(local_member->role) : std::nullopt;
+  // Tasks that were skipped in the former role may have operations in the new one.
   if (state.acts_as != role) {
     state.acts_as = role;
     state.due.assign(state.due.size(), true);
@@ -283,6 +285,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
       [=](node::alarm_atom, std::int64_t at_ms) {
         auto& now_state = self->state;
         if (!now_state.alarm.rang(self, at_ms, node::now().monotonic_ms)) return;
+        // The alarm does not say for which task or operation it was set, so all tasks run.
         now_state.due.assign(now_state.tasks.size(), true);
         run_tasks_soon(self);
       },

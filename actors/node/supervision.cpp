@@ -54,6 +54,8 @@ supervision::supervision(caf::event_based_actor* self, child_registry& registry,
 
 caf::message_handler supervision::start() {
   self_->set_down_handler([this](const caf::down_msg& down) { child_ended(down); });
+  // Each family starts at the place of its first member, because `families_` is in the order of
+  // names, and not in that of the specs.
   for (const auto& each : members_)
     if (auto& group = families_.at(each.spec.family); group.members.front() == &each)
       start_family(group);
@@ -104,6 +106,7 @@ void supervision::start_family(family& group) {
       return fail(group, *child);
     }
     self_->monitor(child->handle);
+    // The id is 0 before the first start.
     if (status.id != 0) ++status.restarts;
     status.address = child->handle.address();
     status.id = child->handle.id();
@@ -123,6 +126,7 @@ void supervision::child_ended(const caf::down_msg& down) {
   auto& status = ended->status;
   status.alive = status.is_hung = false;
   status.since_ms = wall_clock_ms();
+  // The siblings that `fail` has killed keep the cause that it has given them.
   if (group.state == phase::running) status.last_exit = exit_text(self_->system(), down.reason);
   publish(group);
   if (is_stopping_) {
@@ -163,6 +167,8 @@ void supervision::restart_when_ended(family& group) {
                                          group.name, failures.size(), restart_window.count(),
                                          first, last == first ? "" : "; last cause: " + last));
   }
+  // The pause is `first_backoff` after one failure. After `switch_on`, which clears the
+  // failures, it is half of that.
   const auto backoff = first_backoff * (1 << failures.size()) / 2;
   spdlog::warn("restarting {} in {} ms", group.name, backoff.count());
   group.state = phase::waiting;
@@ -250,6 +256,7 @@ void supervision::stop_next() {
     self_->send_exit(handle_of(to_stop_.front()), caf::exit_reason::user_shutdown);
     self_->delayed_send(self_, settings_.stop_deadline, overdue_atom::value, to_stop_.front());
   } else if (std::ranges::any_of(members_, [](auto& each) { return each.status.alive; })) {
+    // Some children have not stopped in time, and were left behind.
     self_->quit(caf::sec::request_timeout);
   } else {
     self_->quit(caf::exit_reason::user_shutdown);

@@ -227,6 +227,7 @@ caf::behavior behaviour(self_ptr self, context_ptr context, const link_factory& 
   list_self(self);
   const auto gateway_specs = gateway::child_specs(state.context, process.job_program);
   self->set_exit_handler([self, names = stop_order(gateway_specs)](const caf::exit_msg&) {
+    // The archive is closed first, so that requests to a bucket do not delay the shutdown.
     self->state.context->ledger->catalogue.close_archive();
     self->state.children->stop(names);
   });

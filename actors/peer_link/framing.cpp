@@ -8,6 +8,7 @@ namespace tallymesh::peer_link {
 
 std::array<std::uint8_t, frame_header_bytes> frame_header(frame_kind kind,
                                                           std::size_t body_bytes) {
+  // The length includes the byte of the kind.
   const auto length = static_cast<std::uint32_t>(body_bytes + 1);
   return {static_cast<std::uint8_t>(length), static_cast<std::uint8_t>(length >> 8),
           static_cast<std::uint8_t>(length >> 16), static_cast<std::uint8_t>(length >> 24),
@@ -44,6 +45,8 @@ hello hello_in(bytes_view hello_body) {
   std::copy_n(body + hello_plan_offset, out.plan.raw.size(), out.plan.raw.begin());
   out.process = read_little_endian<std::uint64_t>(body + hello_process_offset);
   const auto name = hello_body.subspan(hello_release_offset, release_name_bytes);
+  // The name is padded with zeros. It comes from outside, so it is made printable in the same
+  // way as a refusal.
   out.runs.name = refusal_text({name.begin(), std::ranges::find(name, 0)});
   return out;
 }

@@ -140,6 +140,7 @@ caf::behavior hub::make_behavior() {
           if (auto* connection = by_serial(serial)) resume_reading(*connection);
         });
       },
+      // A new sink knows nothing of the links, so it is told the state of each.
       [=, this](sink_atom, const caf::actor& sink) {
         sink_ = sink;
         for (const auto& [index, peer] : peers_)
@@ -249,6 +250,7 @@ void hub::replace_peers(const std::vector<peer_identity>& all) {
 
 void hub::remove_peer(node_index index) {
   const auto peer = std::move(peers_.extract(index).mapped());
+  // `finish` erases from `connections_`, so the connections are collected first.
   std::vector<connection*> open;
   for (const auto& [id, connection] : connections_)
     if (connection->with == peer) open.push_back(connection.get());
@@ -278,6 +280,7 @@ void hub::dial(peer_session& peer) {
   const int fd = ::socket(to.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (fd < 0
       || (::connect(fd, reinterpret_cast<sockaddr*>(&to), size) != 0 && errno != EINPROGRESS)) {
+    // The log names only the failure of the host's last address, and none of a probe.
     if (!peer.identity.is_retired && peer.untried.empty() && is_dialed_by_us(peer))
       note_failed_dial(peer, "dial",
                        fmt::format("{} cannot be reached at {}: {}", peer.name(),
@@ -412,6 +415,7 @@ void hub::receive(connection& connection, const std::vector<char>& wire) {
   if (connection.with) connection.with->totals.bytes_in += raw.size();
   plain_.clear();
   const auto decrypted = connection.tls->receive(raw, plain_);
+  // Bytes are counted here, and frames in `take`. Only operators have a limit on either.
   if (connection.with && !connection.with->within_rate(/*frames=*/0, raw.size(), now_))
     return block(connection, "it sends too much");
   if (connection.tls->established() && !connection.sent_hello && !send_hello(connection))
@@ -437,6 +441,7 @@ bool hub::read_frames(connection& connection, bytes_view plain) {
 }
 
 bool hub::take(connection& connection, link_frame frame) {
+  // Frames come only after the TLS handshake, in which `admit` has set the session.
   auto& with = *connection.with;
   if (!with.within_rate(/*frames=*/1, /*bytes=*/0, now_)) {
     block(connection, "it sends too much");
@@ -479,7 +484,8 @@ bool hub::take(connection& connection, link_frame frame) {
     connection.ping_open = false;
     with.totals.round_trip_us =
         std::chrono::duration_cast<std::chrono::microseconds>(now_ - connection.pinged).count();
-    // The pong was sent half a round trip ago.
+    // The peer read its clock half a round trip ago. The division by 2000 halves the round trip
+    // and converts it to milliseconds.
     with.report_clock(clock_in(frame.body) + with.totals.round_trip_us / 2000
                       - wall_clock_ms());
     break;
@@ -536,6 +542,8 @@ bool hub::take_hello(connection& connection, bytes_view body) {
     }
     detect_twin(connection, *peer);
   }
+  // A probe has done its work once its hello is checked. The side that accepted it ends it,
+  // after the `twin` frame that `detect_twin` may have written.
   if (!connection.is_probe) return come_up(connection);
   if (connection.dialed) return true; // the other side may still report a twin
   finish(connection, ending::let_finish, "it was a probe");
@@ -628,9 +636,11 @@ void hub::pump(connection& connection) {
     if (stage_frames(connection, plain) == 0) break;
     write_plain(connection, plain);
   }
-  // If the queue is empty and CAF has nothing under way, we write to the socket ourselves,
-  // because CAF's event loop needs three more system calls. The event loop writes what is left,
-  // and reports errors.
+  // CAF's event loop needs three more system calls for a write, so we write to the socket
+  // ourselves if two conditions hold. All unsent bytes must still be in `out`, or they would
+  // overtake those that CAF is writing. And the buffer must not be full: more frames may wait
+  // then, and only CAF's report of a write calls `pump` again. The event loop writes what is
+  // left, and reports errors.
   if (auto& out = wr_buf(connection.handle);
       !out.empty() && out.size() == connection.unsent_bytes
       && out.size() < settings_.limits.write_buffer_bytes) {
@@ -740,8 +750,9 @@ void hub::closed_by_other_side(connection& connection) {
 /// Destroys `connection`.
 void hub::finish(connection& connection, ending manner, const std::string& why) {
   const bool was_up = connection.at == connection::stage::up;
-  // Only a short refusal is still written. More output would wait for a peer that does not
-  // read, and a socket that is still connecting might wait forever.
+  // With `let_finish`, CAF writes what is left, such as a refusal, before it closes the socket.
+  // We cut the connection anyway if that could take forever: much output waits for a peer that
+  // may not read, and a dialed socket that has received nothing may still be connecting.
   const bool has_much_output = was_up && connection.unsent_bytes > small_output_bytes;
   if (manner == ending::at_once || has_much_output
       || (connection.dialed && !connection.has_received)) {
@@ -803,7 +814,8 @@ void hub::log_link(const session& with, int level, const std::string& line) {
 // --- timers
 
 void hub::tick() {
-  // If this process was stopped or the machine suspended, peers may have sent in the meantime.
+  // If this process was stopped or the machine suspended, we have not read what peers have sent
+  // in the meantime. That is not their silence, so its time starts again.
   const bool stood_still = now_ - last_tick_ > settings_.timing.silence / 2;
   last_tick_ = now_;
   std::vector<std::uint64_t> serials;
@@ -811,6 +823,7 @@ void hub::tick() {
     serials.push_back(link->serial);
     if (stood_still) link->received = now_;
   }
+  // `check_deadlines` can end a connection, which erases it from `connections_`.
   for (const auto serial : serials)
     if (auto* link = by_serial(serial)) check_deadlines(*link);
   if (listener_ && listener_->resume())

@@ -7,6 +7,7 @@ namespace tallymesh::peer_link {
 static std::int32_t reported_round_trip(const link_info& link) {
   if (!link.up) return measured_link::down;
   if (link.round_trip_us < 0) return measured_link::not_measured;
+  // A measured time is at least 1, because 0 means `not_measured`.
   return static_cast<std::int32_t>(std::clamp<std::int64_t>(link.round_trip_us, 1, INT32_MAX));
 }
 

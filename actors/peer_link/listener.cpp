@@ -31,7 +31,9 @@ int listening_socket(const addrinfo& where) {
 }
 
 /// A socket holds a reference to itself until CAF's event loop reports its removal. If it is
-/// added and removed in the same iteration, the loop drops both requests and reports nothing.
+/// added and removed in the same iteration, the loop drops both requests and reports nothing,
+/// so the socket would never be freed. We therefore report the removal ourselves if the loop is
+/// not watching the socket for input.
 void stop_reading(net::event_handler& socket) {
   socket.passivate();
   if ((socket.eventbf() & net::input_mask) == 0) socket.removed_from_loop(net::operation::read);

@@ -8,8 +8,10 @@ namespace {
 
 struct one_way_state {
   static inline const char* name = "local_link";
-  /// Keeps the other actor alive. CAF ends actors that nobody refers to; the down message of a
-  /// replaced link would then arrive after its successor came up.
+  /// Keeps the other actor alive, because CAF ends an actor that nobody refers to. When a new
+  /// link replaces this one, the sinks drop the old handles. The old actors would then end and
+  /// send their down messages. These name only the node, so the sinks would take the new link
+  /// for down.
   caf::actor other_way;
 };
 

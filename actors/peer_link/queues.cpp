@@ -51,7 +51,9 @@ shared_frame receive_credit::lend(bytes body) {
 bool receive_credit::must_pause() {
   if (in_flight_bytes_ < limit_bytes_) return false;
   paused_ = true;
-  // If all frames were released between the two lines above, nobody will call `low_again_`.
+  // Other threads may have released the frames before `paused_` was set, and then none of them
+  // calls `low_again_`. So we check again. If another thread has cleared the flag first, it
+  // calls `low_again_`, and we must pause.
   return !(is_low() && paused_.exchange(false));
 }
 

@@ -240,6 +240,7 @@ error tls_session::explain_failure(int status) const {
     return make_error(errc::unavailable, "the other side closed the session");
   const auto reason = ERR_GET_REASON(ERR_peek_last_error());
   if (refused_) return make_error(errc::forbidden, "unknown key");
+  // OpenSSL reports an alert from the other side as this offset plus the number of the alert.
   if (reason > SSL_AD_REASON_OFFSET)
     return {errc::unavailable, "the other side refused us: TLS: " + last_openssl_error(),
             tls_alert};

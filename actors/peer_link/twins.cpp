@@ -14,7 +14,9 @@ bool hub::is_dialed_by_us(const peer_session& peer) const {
 /// Long enough that the link to an ended process is down before the next probe.
 std::chrono::milliseconds hub::probe_interval() const { return 2 * settings_.timing.silence; }
 
-/// While both copies run, one of them connects again before this time.
+/// Until when a finding about a peer is reported. While its cause lasts, the other process
+/// probes or dials again within the longer of the two pauses, which renews the finding. Half a
+/// pause is added, which covers the jitter of `dial_later`.
 steady_clock::time_point hub::twin_expiry() const {
   return now_ + std::max(probe_interval(), settings_.timing.backoff_cap) * 3 / 2;
 }
@@ -23,6 +25,8 @@ steady_clock::time_point hub::twin_expiry() const {
 void hub::send_probes() {
   for (const auto& [index, peer] : peers_) {
     if (is_dialed_by_us(*peer) || peer->identity.is_retired) continue;
+    // While the link is up, `dial` does nothing and `next_probe` keeps moving on. So the first
+    // probe comes a whole interval after the link went down.
     if (peer->link == nullptr && now_ < peer->next_probe) continue;
     peer->next_probe = now_ + probe_interval();
     dial(*peer);
@@ -33,7 +37,9 @@ void hub::send_probes() {
 /// have restarted. But after a restart, the former process never comes back. So if we see
 /// process A, then B, and then A again, both are running.
 void hub::detect_twin(connection& connection, peer_session& peer) {
-  // A probe does not replace the link, so the process of the link is still there.
+  // A probe does not replace the link. If the last hello was that of a probe from another
+  // process, the process of the link has thus outlasted it, which counts as a return. Both
+  // calls of `has_returned` must run, because each also records its process.
   const bool link_has_returned = peer.link != nullptr && peer.has_returned(peer.link->process);
   if (!peer.has_returned(connection.process) && !link_has_returned) return;
   if (peer.link == nullptr || peer.link->process == connection.process) return;

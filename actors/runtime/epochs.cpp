@@ -48,6 +48,8 @@ static result<void> take_key(epoch_state& state, context& node) {
   const auto& config = node.config;
   const auto& founders = config.mesh.nodes;
   std::error_code failed;
+  // The key of genesis is removed only if the file of starts exists. Without that file, the
+  // next start would count as the first one, and fail for the missing key (`load_keys`).
   if (config.self < founders.size()
       && (!local_member || local_member->vote_key != founders[config.self].vote_key)
       && exists(config.starts_file(), failed))
@@ -106,6 +108,7 @@ result<void> enter_epoch(context& node) {
   state.retired =
       !state.nodes.votes(node.self()) && node.role_of(node.self()) == node_role::retired;
   TALLYMESH_CHECK(take_key(state, node));
+  // The file of epochs is read only at the start. Later epochs take over what it has said.
   if (const auto before = node.epoch()) {
     state.newest = before->newest;
     state.trusted = before->trusted;
@@ -141,6 +144,7 @@ std::vector<linked_node> linked_nodes(const context& node) {
   std::vector<linked_node> out;
   const auto add = [&](node_index number, const auto& peer, node_role role) {
     const auto& founders = node.genesis().nodes;
+    // An empty address stands for the one in the genesis file.
     const auto address =
         peer.address.empty() && number < founders.size()
             ? founders[number].address
@@ -163,7 +167,8 @@ std::vector<linked_node> linked_nodes(const context& node) {
         member.last_epoch != 0
         && member.last_epoch + retired_link_epochs >= epoch->members.epoch;
     if (!votes && member.role == node_role::retired && !has_voted_lately) continue;
-    // A candidate is linked like a voter, so that its links are up when it begins to vote.
+    // S28.2: a link needs a voter or a candidate at one of its ends. A candidate is linked like
+    // a voter, so that its links are up when it begins to vote.
     const auto local_role = node.role_of(node.self());
     if (votes || member.role == node_role::candidate || local_role == node_role::candidate
         || local_role == node_role::voter || epoch->nodes.votes(node.self()))
@@ -175,6 +180,7 @@ std::vector<linked_node> linked_nodes(const context& node) {
 bool may_receive(const contracts::mesh_facts::party& peer, const wire_message& message,
                  const epoch_state& now) {
   const auto last = peer.last_epoch;
+  // In its last epoch, a retired voter still takes part.
   if (peer.role != node_role::retired || last >= now.members.epoch) return true;
   const auto is_old = [&](const auto& each) { return each->content.epoch <= last; };
   return std::visit(

@@ -39,6 +39,7 @@ result<contracts::encryption::keyring> open_keyring(const std::filesystem::path&
           file.string() + ":" + std::to_string(keys.size() + 1)
               + ": is damaged; restore the file from a backup, or remove the line "
                 "and ask another reader for `tally encryption share`");
+    // Only the first line counts, because it has the newest key.
     if (keys.empty()) is_current = *link == link_key;
     std::ranges::copy(*secret, raw.begin());
     keys.emplace_back(raw);

@@ -35,6 +35,7 @@ result<std::optional<signing_key>> vote_keys::keep_only(const std::optional<publ
     const auto& file = each.path();
     if (file.extension() != ".key" || std::atoll(file.stem().c_str()) > epoch) continue;
     auto key = signing_key::load(file);
+    // A file that cannot be read now may have the key that we need, so it must not be removed.
     if (!key && named && key.error().code != errc::malformed) return key.error();
     if (key && key->public_part() == named)
       found = std::move(*key);
@@ -42,6 +43,7 @@ result<std::optional<signing_key>> vote_keys::keep_only(const std::optional<publ
       removed = std::filesystem::remove(file, failed);
     if (failed) break;
   }
+  // Without the sync, a power loss could bring a destroyed key back.
   if (removed) {
     const int opened = ::open(directory_.c_str(), O_RDONLY | O_CLOEXEC);
     if (::fsync(opened) != 0) failed.assign(errno, std::generic_category());
@@ -102,7 +104,8 @@ result<opened_votes> open_votes(const configs::node_config& config, std::uint32_
     TALLYMESH_CHECK(out.log->load());
     return out.log->begin(config.self, earlier_starts.value_or(0));
   };
-  // A key without its log must not get a new one.
+  // If the log is missing, an empty one is created below. The keys must be gone before that, or
+  // they could sign again without the record of their earlier votes.
   if (!exists(directory / "data.mdb", unknown)) TALLYMESH_CHECK(keys.destroy_all());
   auto starts = begin(has_run);
   if (!starts

@@ -19,6 +19,7 @@ public:
 
   void add(const api::audit_entry& entry) {
     const bool is_result = entry.outcome == "equal" || entry.outcome == "different";
+    // A request that has failed counts only if it has read some rows before.
     if (!is_activity(entry) || (entry.rows == 0 && entry.outcome != "ok" && !is_result)) return;
     auto group = entry.account + " " + entry.table + " " + entry.kind;
     // Each result of a comparison gets a row of its own. Beyond this many for one account and
@@ -37,6 +38,7 @@ public:
                                  {"result", is_result ? value(entry.outcome) : value()},
                                  {"name", entry.name ? value(*entry.name) : value()}});
     const auto increase = [&](const char* field, std::uint64_t amount) {
+      // An edited line can have any number, and the sum must not overflow.
       constexpr std::uint64_t max_amount = std::uint64_t{1} << 40;
       put(sum, field,
           contracts::number_in(sum, field)
@@ -61,6 +63,7 @@ private:
   static bool is_activity(const api::audit_entry& entry) {
     constexpr std::string_view kinds[] = {"read",   "search",     "sql",
                                           "export", "comparison", "subscription"};
+    // The contract takes accounts and tables of up to 130 characters (`long` in audit.lua).
     const auto fits = [](const std::string& name) {
       return !name.empty() && name.size() <= 130;
     };
@@ -134,11 +137,14 @@ struct anchoring_state {
     if (const auto now_ms = node::now().monotonic_ms; now_ms >= next_round_ms) {
       next_round_ms = now_ms + log.settings.anchor_interval.count();
       log.flush();
+      // If the last round has not ended yet, it goes on with its own list.
       if (const auto listed = audit::list_files(log.directory); listed && files.empty())
         files.assign(listed->begin(), listed->end());
     }
     for (; limit > 0 && !files.empty(); files.pop_front()) {
       TALLYMESH_TRY(const auto start, anchored_bytes(context, files.front().name));
+      // We return the same anchor until the chain has it, which moves `start`. The loop goes on
+      // to the next file only when this one has nothing more to anchor, or cannot be read.
       if (!pending
           || std::cmp_not_equal(contracts::number_in(pending->arguments, "start"), start)) {
         auto next = next_anchor(log, files.front(), start);

@@ -68,11 +68,14 @@ public:
     std::string list;
     storage::table_sum_at rest;
     for (const auto& [name, sum, is_damaged] : *tables_) {
+      // `tables_` has the tables of this node's present height, which differs between nodes.
+      // Leaving out all that were empty after the block gives each node the same list.
       if (sum.records == 0 && !is_damaged) continue; // it may be newer than the block
       if (list.size() < max_listed_bytes) {
         list += entry(name, sum.records, sum.content, is_damaged);
         continue;
       }
+      // The text is full, so the remaining tables share one entry.
       rest.records += sum.records;
       rest.content = hash(digest_kind::table, {rest.content.raw, sum.content.raw});
     }
@@ -116,6 +119,8 @@ public:
     const auto rules = context.in_force.current();
     for (const auto& node : rules->mesh().parties) {
       if (!node.has_node()) continue;
+      // Each node has two quotas: one for its own accounts, and "@NODE" for the parties that it
+      // hosts (contracts::row_quota).
       for (const auto& quota : {node.name, '@' + node.name})
         TALLYMESH_CHECK(add_unsigned_orders(context, *rules, quota, open));
     }
@@ -125,6 +130,7 @@ public:
     });
     if (!open.empty()) {
       const auto& next = turns_.next(open, [](const order& each) { return each.quota; });
+      // If the order was begun before, `try_emplace` keeps that entry, which has its progress.
       const auto done = continue_with(context, begun_.try_emplace(next.id, next).first->second);
       if (!done && !storage::is_archived(done.error())) return done.error();
       // The archive has failed. This order waits, so that it does not hold up the others.
@@ -237,6 +243,7 @@ private:
                       contracts::text_in(row, "prefix"),
                       contracts::keys_with(key_prefix ? *key_prefix->as<bytes>() : bytes())});
       ++unsigned_orders;
+      // The caller skips postponed orders, so these must not use up the limit.
       if (unsigned_orders == max_unsigned_orders + postponed_.size()) break;
     }
     return {};
@@ -261,9 +268,10 @@ private:
     }
     if (!next_order.sum.done) return {};
     TALLYMESH_TRY(const auto block, context.ledger->blocks.at(next_order.height));
-    // The salt is the signature of a block, which only nodes know. It must be the block with
-    // the order and not `block`: the account chooses `block`, and could choose one whose
-    // signature a handover has published.
+    // The salt is the signature of a block, which only nodes know. But a handover publishes
+    // that of a block that closes an epoch, and the account could choose such a one as `block`.
+    // So we take the block with the order, since a closing block executes no operations. For
+    // all tables, the contract allows no other height, so `to_json` uses the same block.
     TALLYMESH_TRY(const auto ordered_in, context.ledger->blocks.at(next_order.order_height));
     const auto& secret = ordered_in.block->signed_by;
     const auto salt_digest = hash(digest_kind::record, secret.raw);
@@ -297,6 +305,7 @@ private:
         .purpose = "certificate " + next_order.id};
     TALLYMESH_TRY(const auto head, context.ledger->head());
     statements_.emplace(next_order.id, signed_statement{std::move(statement), head.time_ms});
+    // The id is copied, because `next_order` is the entry that this erases.
     begun_.erase(std::string(next_order.id));
     return {};
   }

@@ -14,6 +14,8 @@ public:
     const auto now = node::now();
     if (sent_.empty() && (!due_ms_ || *due_ms_ <= now.monotonic_ms)) {
       TALLYMESH_TRY(auto open, unconfirmed(context));
+      // The first run that finds open deliveries only sets the time. The run at that time reads
+      // them again, so that the confirmation also covers those that have come meanwhile.
       if (!open.empty() && !due_ms_) {
         due_ms_ = now.monotonic_ms + interval_ms - now.wall_ms % interval_ms;
       } else {
@@ -25,6 +27,7 @@ public:
     value_list inboxes;
     for (const auto& [party, last] : sent_)
       inboxes.emplace_back(contracts::make_row({{"last", last}, {"party", party}}));
+    // The first inbox is enough to make the purpose unique, because its number only grows.
     const auto& [party, last] = *sent_.begin();
     return std::vector<pending_operation>{
         {"distribution", "confirm", contracts::make_row({{"inboxes", std::move(inboxes)}}),

@@ -33,6 +33,7 @@ public:
         TALLYMESH_CHECK(observe_party(mesh.parties[party].name));
     std::vector<health::copy_facts> all;
     for (auto& [id, facts] : copies_) {
+      // A comparison about which this node cannot tell anything keeps its report on the chain.
       if (id.source != copy_reports::source::sync && !facts.observed) continue;
       facts.id = id;
       // The contract refuses a report that names a table which has gone meanwhile.
@@ -58,7 +59,9 @@ private:
       if (report.id.source == copy_reports::source::ad_hoc)
         ad_hoc_names[report.tables.front().table] = report.id.name;
       auto& facts = copies_[report.id];
-      // It counts as gone, unless its copy is found below.
+      // A report without tables says that its copy is gone. The loops below replace it if they
+      // find the copy. A comparison does not count as gone while the gateway has not read its
+      // file, or while it has a problem that a former host has found.
       if (report.id.source == copy_reports::source::sync
           || (knows_comparisons_ && !is_inherited_problem(report, context_.config.node)))
         facts.observed = {.id = report.id, .account = report.account};
@@ -83,6 +86,7 @@ private:
       if (!process) continue;
       TALLYMESH_TRY(facts.observed, assess(id, process.mapped(), facts.stored));
     }
+    // The processes that are left have no active copy in the register.
     for (const auto& [name, ended] : processes)
       context_.observed_syncs.remove({.party = party, .name = name});
     return {};
@@ -124,6 +128,7 @@ private:
       // This node has restarted, and the process cannot read its database.
       if (!stored || sync.process == phase::working) return std::optional<decltype(report)>();
       report.tables = stored->tables;
+      // The stored report only supplies the tables. Its causes are old, and are set anew below.
       health::mark_all(report, cause::none, 0);
     }
     if (report.is_running
@@ -186,6 +191,7 @@ private:
       return senders != expired_senders_.end()
              && (table.receives || senders->second.contains(account));
     };
+    // "*" stands for a transaction with too many contracts to list them.
     return is_concerned(table.table.substr(0, table.table.find('.'))) || is_concerned("*");
   }
 

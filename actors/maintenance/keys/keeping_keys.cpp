@@ -22,6 +22,7 @@ public:
     if (is_found_) return true;
     const auto& proposals = *rules.find_table("mesh.proposals");
     for (const value state : {"verifying", "voting", "activating"}) {
+      // The first index of the proposals begins with their state.
       const auto prefix =
           contracts::encode_key(proposals, proposals.indexes[0], std::span(&state, 1));
       TALLYMESH_TRY(const auto open, context.ledger->tables.index_scan(
@@ -63,6 +64,8 @@ result<std::vector<pending_operation>> publication_due(const node::context& cont
   auto arguments = encryption::publication(self.name, context.keyring, context.link_key);
   if (!published->valid.empty() && *find(published->row, "keys") == *find(arguments, "keys"))
     return std::vector<pending_operation>();
+  // The same keys may have to be published again later. That needs a new id, so the purpose has
+  // the height of the row's last change.
   auto purpose =
       fmt::format("keys {} after height {}", find(arguments, "link_proof")->to_text(),
                   published->changed.height);
@@ -71,7 +74,8 @@ result<std::vector<pending_operation>> publication_due(const node::context& cont
                                          encryption::may_publish_at_ms(published->row, self)}};
 }
 
-/// Counts the keys in parts, and starts again if the tables have changed during a count.
+/// Counts the keys in parts. If the tables have changed during a count, it publishes the result
+/// anyway, and then counts again.
 class surveyor {
 public:
   explicit surveyor(node::guarded<std::vector<introspection::encrypted_field_report>>& registry)

@@ -18,6 +18,8 @@ public:
     const auto& self = rules->mesh().parties[context_.self()];
     std::vector<pending_operation> all;
     if (self.role == role::invited) all.push_back({"mesh", "started", {}, self.link_key.hex()});
+    // If the tables already have the next voter set, it is sealed, and an offer must wait until
+    // its epoch has begun.
     if (rules->mesh().newest.epoch != epoch->members.epoch) return all; // S21.5
     if (self.role == role::voter || self.role == role::candidate)
       TALLYMESH_CHECK(add_offer(all, *rules, epoch->has_key));
@@ -56,6 +58,7 @@ private:
     if ((!is_due && has_key) || (mesh.next_vm && !carries(*mesh.next_vm))) return {};
     const auto epoch = mesh.newest.epoch + 1;
     TALLYMESH_TRY(const auto key, context_.keys.offer(epoch));
+    // Nothing is due if the chain already has this offer.
     if (find(row, "offered")
         && contracts::raw_in<public_key>(row, "offered") == key.public_part())
       return {};

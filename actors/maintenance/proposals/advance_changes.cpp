@@ -63,6 +63,8 @@ struct step_requests {
         if (!is_due) continue;
       }
       const auto step = contracts::number_in(state, "step");
+      // If the newest block has no step, this is the second request for the next one (see
+      // above). It needs a purpose of its own, or it would have the id of the first.
       const bool is_second =
           static_cast<block_height>(contracts::number_in(state, "height")) < head.height;
       awaits_block = awaits_block || !is_second;

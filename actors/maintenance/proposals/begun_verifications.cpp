@@ -17,6 +17,7 @@ static result<void> sync(const std::filesystem::path& file, int flags,
   if (opened < 0) return failed(file);
   const bool synced =
       (text.empty() || ::write(opened, text.data(), text.size()) > 0) && ::fsync(opened) == 0;
+  // The error is built before `close`, which can change errno.
   const auto why = failed(file);
   ::close(opened);
   if (!synced) return why;

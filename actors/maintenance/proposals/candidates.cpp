@@ -34,6 +34,7 @@ result<void> candidates::forget_others(const std::vector<waiting>& open) {
                        [&](const auto& each) { return each.id == id; });
   };
   std::erase_if(found_, [&](const auto& each) { return !waits(each.first); });
+  // We loop over a copy, because `forget` erases from the original.
   const auto left = begun_.left();
   for (const auto& [id, attempts] : left)
     if (!waits(id)) TALLYMESH_CHECK(begun_.forget(id));

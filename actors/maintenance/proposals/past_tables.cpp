@@ -46,6 +46,7 @@ void table_layer::entries(std::string_view table, std::uint8_t index,
 // --- contract_history
 
 block_height contract_history::first_height(const contracts::contract_entry& contract) const {
+  // While the contract is changing in steps, no block qualifies.
   if (contract.change) return head + 1;
   const auto& declared = contract.declared;
   const auto& versions = *rules.find_table("mesh.versions");
@@ -98,6 +99,7 @@ past_tables::undone_contract past_tables::undo(std::string_view contract) const 
   const auto is_erased = [&](const change& each) {
     return (each.before_erased || each.after_erased) && is_own(each);
   };
+  // This contract takes its share out of the common budget, and returns the rest below.
   auto left = std::min(bytes_left_, max_contract_bytes);
   bytes_left_ -= left;
   for (auto height = history_.last_change(entry->declared, history_.head + 1);

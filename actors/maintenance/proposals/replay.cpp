@@ -98,6 +98,7 @@ public:
         if (!add_block(height, is_searched, changed_bytes)) break;
         changed = history_.last_change(contract_.declared, height);
       } else if (is_searched) {
+        // This block has not changed our tables, so we can go on even if it cannot be read.
         add_block(height, /*with_all=*/true, searched_bytes);
       }
       height = is_searched ? height - 1 : changed;
@@ -172,6 +173,7 @@ public:
     alone->content.lane = past.origin;
     alone->content.operations = {past.request};
     contracts::overlay over;
+    // The ledger has this id, so the executor would skip the operation if it asked there.
     const auto is_executed = [](const account_id&, const operation_id&) { return false; };
     return executor.execute(*past.block, {alone}, {},
                             {over, *this, is_executed, code_, rules_, &gas_left});
@@ -311,6 +313,9 @@ std::set<std::string, std::less<>> replay(findings& into, const replay_request& 
   const auto& name = request.present.declared.name;
   auto found = operation_search(request.present, history, env.batches).run();
   if (found.empty()) return {};
+  // We need two views of the past. `at_start` stays before the first replayed operation, and
+  // each version writes its own copy of the contract's tables on top of it. `others` moves on
+  // with each operation, and supplies the tables of all other contracts.
   past_tables at_start(history, found.front().point()), others(history, found.front().point());
   std::erase_if(found, [known_from = at_start.known_from(name)](const past_operation& each) {
     return each.result.height < known_from;
@@ -338,6 +343,7 @@ std::set<std::string, std::less<>> replay(findings& into, const replay_request& 
   for (const auto& past : operations) {
     others.move_to(past.point());
     auto present_run = present.execute(past, env.executor, gas_left);
+    // The operation has run alone in its block, so its changes have the position 0.
     const bool is_repeated =
         has_outcome(present_run.result, past.result)
         && have_same_rows(changes_to(name, present_run.result, 0), past.changes);
@@ -349,6 +355,9 @@ std::set<std::string, std::less<>> replay(findings& into, const replay_request& 
       break;
     }
     if (!is_repeated) continue;
+    // If the operation has read a table that cannot be restored so far back, the comparison
+    // would not be reliable. Its writes are kept anyway, because later operations build on
+    // them.
     if (others.is_exact()) compared.add(past, present_run.result, proposed_run.result);
     const auto& [height, author] = std::tie(past.result.height, past.result.author);
     present.keep(present_run.result.changes, std::move(present_run.indexes), height, author);

@@ -20,6 +20,7 @@ namespace tallymesh::maintenance {
 using contract_executor::view_tables;
 
 void findings::refuse(std::string why) {
+  // The first reason to refuse goes before the notes; see `lines`.
   lines.insert(good ? lines.begin() : lines.end(), std::move(why));
   good = false;
 }
@@ -29,6 +30,7 @@ std::string findings::text(std::size_t max_count) const {
   std::string all;
   for (const auto& each : lines) {
     const auto line = (all.empty() ? "" : "; ") + contracts::printable(each, 500);
+    // Each line but the last must leave room for `rest`, in case the next one does not fit.
     const auto reserved = &each == &lines.back() ? 0 : rest.size();
     if (all.size() + line.size() + reserved > max_count)
       return all.empty() ? all : all.append(rest);
@@ -85,6 +87,7 @@ struct candidate {
 /// Everyone can read the result of the verification. Keys, and texts that the contract has
 /// chosen, may contain values of rows that are not public.
 std::string public_text(const contracts::activation_refusal& why, const candidate& proposed) {
+  // A refusal without a table and a cause is about the source itself, and not about rows.
   const bool of_source = why.cause.empty() && why.table.empty();
   if (proposed.reads_public_rows || of_source) return why.text;
   std::string text(to_string(why.why));
@@ -133,6 +136,8 @@ dry_run_activation activate(const candidate& proposed, const contracts::contract
                                                 proposed.proposer); // for its gas
   auto why = contracts::activate(tx, proposed.source, proposed.proposer);
   gas_left -= std::min(gas_left, tx.gas_used());
+  // `why` has an error if the operation as a whole is refused. Otherwise it has the reason why
+  // the version cannot be activated, or nothing if it was activated.
   if (!why) return {std::string(to_string(why.error().why)) + " " + why.error().detail, {}};
   if (*why) return {public_text(**why, proposed), {}, depends_on_other_rows(**why)};
   return {std::nullopt, tx.new_rules()};
@@ -152,6 +157,8 @@ void try_steps(findings& into, const candidate& proposed,
   std::uint64_t checked_rows = 0;
   for (const auto& plan : contracts::plans_for(changing.change->before->declared,
                                                changing.change->after->declared)) {
+    // How many rows a step takes. This is a guess from the price of an index entry, unless the
+    // dry run below fills a whole step.
     auto step_rows = contracts::step_gas / contracts::step_entry_gas;
     std::chrono::duration<double> work{0};
     if (plan.has_work(building) && gas_left >= contracts::step_gas) {
@@ -187,6 +194,7 @@ void note_removed_values(findings& into, const contracts::contract& before,
                          const contracts::contract_entry& after, contracts::engine& code,
                          const contracts::table_source& below, std::uint64_t& gas_left) {
   constexpr std::size_t max_rows = 10'000;
+  // This takes at most half of the gas, so that some is left for the steps or the replay.
   auto left = std::min(gas_left / 2, 10 * contracts::step_gas);
   gas_left -= left;
   for (const auto& plan : contracts::plans_for(before, after.declared)) {
@@ -312,6 +320,7 @@ try_on_ledger(findings& into, const candidate& proposed, const contracts::contra
   }
   const auto head = value_or_fail(ledger.head(), env);
   fit_rows(into, proposed, declared, now, ledger, head, below, env, gas_left);
+  // Nothing is replayed for a new contract, or for a change in steps, which has `seconds`.
   if (!into.good || into.seconds || present == nullptr) return {};
   const auto activate_on = [&](contracts::overlay& over, const contracts::table_source& past,
                                contracts::engine& code) {

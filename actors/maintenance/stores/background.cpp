@@ -17,6 +17,8 @@ std::int64_t monotonic_ms() { return node::now().monotonic_ms; }
 
 class background_driver {
 public:
+  // The machine's first ticket must be above those that it had before a restart of this actor,
+  // so it is taken from the monotonic clock.
   explicit background_driver(node::context& context)
       : context_(context),
         machine_(context.config.erasure.deadline.count(),

@@ -60,6 +60,8 @@ struct recent_checkpoints {
     std::vector<checkpoint_id> served;
     block_height differing = 0;
     for (const auto& [local, state] : entries) {
+      // `state` is the digest that a quorum has certified. `chunks` is 0 until this node has
+      // computed its own.
       if (!state || local.chunks == 0) continue;
       if (*state == local.state)
         served.insert(served.begin(), local);
@@ -92,6 +94,8 @@ public:
     std::vector<pending_operation> due;
     if (limit == 0) return due;
     const auto epoch = " epoch " + std::to_string(context_.epoch()->members.epoch);
+    // Only the newest checkpoint that this node has hashed is confirmed, and only if neither it
+    // nor a newer one is certified yet.
     for (const auto& [local, certified] : recent.entries) {
       if (certified) break;
       if (local.chunks == 0) continue;
@@ -111,6 +115,8 @@ public:
   /// A block wakes the task when the next checkpoint is due. It sets no timer, because an idle
   /// mesh needs no checkpoint.
   bool has_work_in(const execution& block) const {
+    // The interval before the first checkpoint counts from block 1. Until that exists,
+    // `due_ms_` is not known.
     return block.time_ms >= due_ms_ || block.height == 1;
   }
 
@@ -157,6 +163,7 @@ private:
                                  ? store_.hash_next(hashing_)
                                  : store_.prune_next(recent.entries.back().local.height));
     } while (!is_done && node::now().monotonic_ms < end_ms);
+    // After a finished digest, there can be another one to compute, or something to remove.
     is_unfinished_ = !is_done || hashing_ != 0;
     return {};
   }

@@ -84,6 +84,7 @@ private:
       if (!order) return found;
       auto account_keys =
           contracts::keys_with(index_key({"ordered", order->node, order->author}));
+      // The next lookup skips the other orders of this account.
       rest.from = std::move(account_keys.to);
       auto& progress = progress_[{order->node, order->author}];
       if (progress.next_key.empty()) progress.next_key = std::move(account_keys.from);
@@ -206,6 +207,8 @@ public:
       TALLYMESH_TRY(const auto stored, ledger_.tables.row(orders_.full_name, key));
       TALLYMESH_INVARIANT(stored.row.has_value()); // orders are never taken away
       order order{contracts::stored_row(*stored.row), {}};
+      // An order that was postponed is put back below even if it need not wait any more. Its
+      // page is gone, so nothing else would return its confirmation until the chain has it.
       const bool was_postponed = postponed_.erase(key) > 0;
       if (contracts::text_in(order.row, "state") != "ordered") continue;
       order.request = contracts::erasure::order_of(order.row);
@@ -273,6 +276,8 @@ private:
 
   result<pending_operation> attestation_of(const order& ordered,
                                            const std::string& places) const {
+    // The signature says whether the order is the first or the last of its operation, so that a
+    // certificate cannot leave out some of them (erasure_place.hpp).
     const auto number = contracts::number_in(ordered.row, "number");
     TALLYMESH_TRY(const auto has_previous, has_sibling(ordered, number - 1));
     TALLYMESH_TRY(const auto has_next, has_sibling(ordered, number + 1));
@@ -281,6 +286,8 @@ private:
     const auto signed_by =
         attest(place.bind(signer_for(context_, ordered.row)), ordered.request).signed_by;
     const auto key = identity(ordered);
+    // The purpose has the number of removed nodes, because an open order is confirmed again
+    // after each removal, which needs a new id.
     return pending_operation{
         "erasure", "attest",
         contracts::make_row({{"id", key[0]},
@@ -342,6 +349,7 @@ result<std::vector<pending_operation>> erasure_confirmations::due(const node::co
   if (!awaited_before_) awaited_before_ = awaited_;
   if (limit == 0) return std::vector<pending_operation>{};
   confirmer orders(context, cleared_through, postponed_, *awaited_);
+  // Postponed orders go first, then what is left of the present page, and only then a new page.
   TALLYMESH_TRY(auto found,
                 orders.unattested(std::vector<bytes>(postponed_.begin(), postponed_.end())));
   if (found.size() > limit / 2) found.erase(std::next(found.begin(), limit / 2), found.end());

@@ -21,8 +21,8 @@ constexpr std::size_t step_index_entries = 1000;
 
 using qualified_id = std::pair<account_id, operation_id>;
 
-/// Tells which operations were executed before an erasure: those of earlier blocks, and those
-/// with an earlier position in the same block.
+/// Tells which operations were executed up to an erasure: those of earlier blocks, and those of
+/// the same block up to the operation that gave the order.
 struct execution_order {
   std::vector<lane_tip> cut_before;
   std::map<qualified_id, std::uint32_t> positions;
@@ -102,7 +102,9 @@ public:
 private:
   result<execution_order> execution_order_of(block_height height) const {
     execution_order order_in_block;
-    // Of the batches that the node lacks, only deferred ones can be there.
+    // If the node lacks the block before this one, we get the cut of the last block that it
+    // lacks, which can be later. But of the batches of such blocks it can have only deferred
+    // ones, and `runs_after` checks those.
     TALLYMESH_TRY(order_in_block.cut_before, ledger_.catalogue.cut_after(height - 1));
     TALLYMESH_TRY(const bool is_lacking, ledger_.catalogue.lacks(height));
     if (is_lacking) return order_in_block;
@@ -176,6 +178,7 @@ result<std::vector<erasure>> next_orders(const node::context& context, block_hei
   TALLYMESH_CHECK(context.ledger->tables.walk_entries(
       table.full_name, chain::by_height, {first, {}, /*descending=*/false},
       [&](bytes_view index_key, bytes_view key) {
+        // The index key has only the height, so another key means another block.
         if (keys.empty()) found_height.assign(index_key.begin(), index_key.end());
         if (!std::ranges::equal(index_key, found_height)) return false;
         keys.emplace_back(key.begin(), key.end());
@@ -225,10 +228,14 @@ private:
     for (const auto& [row, order] : affected_.orders()) {
       for (auto& each : contract_executor::subjects_of_row(order.table, order.key))
         searches_.push_back({std::move(each)});
+      // An operation that named a row which its table could not have then is indexed by the
+      // table.
       if (tables.insert(order.table).second)
         searches_.push_back({contract_executor::subject_of_table(order.table)});
     }
     histories_ = rows_;
+    // With nothing to erase, only the last step is needed, which records the progress.
+    // Otherwise there is at least one search, on which `find_index_entries` relies.
     step_ = affected_.is_empty() ? &erasure_round::erase_arguments
                                  : &erasure_round::erase_histories;
     return {};
@@ -274,6 +281,7 @@ private:
     for (const auto& each : found)
       add_place({each.lane, each.seq});
     searches_.pop_back();
+    // After a full page, the search continues behind its last entry.
     if (found.size() == step_index_entries) searches_.push_back(found.back());
     if (searches_.empty()) step_ = &erasure_round::find_forks;
     return {};
@@ -358,6 +366,7 @@ result<bool> has_orders_after(const node::context& context, block_height height)
 
 result<block_height> next_refusals(const storage::ledger& ledger, bytes subject,
                                    block_height height) {
+  // An entry for refusals has lane 0, and the height of its block in place of a `seq`.
   TALLYMESH_TRY(const auto found,
                 ledger.erasures.index_entries_after({std::move(subject), 0, height}, 1));
   return found.empty() ? no_height : found.front().seq;

@@ -23,6 +23,7 @@ public:
     for (const auto& [name, entry] : rules->contracts())
       for (const auto& table : entry.declared.tables) {
         const auto floor = contracts::retiring::due_floor(*rules, table, now.wall_ms);
+        // The only table that has a floor without declaring `retire` is that of the deliveries.
         if (floor.empty() || (!table.retire && !has_old_deliveries)) continue;
         next_day_ms_ = (now.wall_ms / day_ms + 1) * day_ms;
         resume_at_ms_ = now.monotonic_ms + *next_day_ms_ - now.wall_ms + clock_margin_ms;
@@ -31,6 +32,7 @@ public:
                           floors.full_name, *contracts::key_of(floors, {table.full_name})));
         const auto progress = stored.row ? contracts::stored_row(*stored.row) : value_map();
         if (due.size() == limit) continue;
+        // A cursor means that a pass through the table has begun and not ended.
         const bool is_finished =
             !find(progress, "cursor") && floor <= contracts::text_in(progress, "floor");
         if (is_finished) continue;
@@ -53,7 +55,8 @@ private:
   /// So that the new day has also begun for the leader.
   static constexpr std::int64_t clock_margin_ms = 30'000;
 
-  /// The horizon shows that the mesh is old enough.
+  /// Deliveries retire after the same 35 days as ids. A horizon of the ids above 0 shows that
+  /// the mesh is at least that old.
   static result<bool> may_have_old_deliveries(const node::context& context) {
     TALLYMESH_TRY(const auto horizon, context.horizon("ids"));
     TALLYMESH_TRY(const auto rows,

@@ -75,7 +75,8 @@ public:
     if (frame == nullptr || !*frame || (*frame)->empty()) return;
     wire_ = (*frame)->front();
     bytes_ = (*frame)->size();
-    // All frames have the same atom, so the key also gets the kind of their wire message.
+    // All frames have the same atom, so the key also gets the kind of their wire message. The 1
+    // is added so that kind 0 changes the key, too.
     key_ ^= (std::uint64_t{wire_} + 1) << 52;
   }
 
@@ -165,6 +166,7 @@ public:
     const auto sender_id = element.sender ? element.sender->id() : 0;
     const auto began = steady_ns();
     const auto slot = meter_->begin(kind.key(), began, [&] { return kind.name(); });
+    // Only a broker has direct messages. Other actors pause in `inspected_actor`.
     const bool has_paused = sizeof...(Direct) > 0 && pause_thread(element.content());
     const auto outcome =
         has_paused ? caf::invoke_message_result::consumed : Base::consume(element);

@@ -81,6 +81,7 @@ public:
     if (stamp >> time_bits != (first & number_mask)) return;
     const auto at_ns = static_cast<std::int64_t>((stamp & time_mask) << time_shift);
     reading.oldest_at_least = reading.oldest_at_least || too_long;
+    // The age is at least 1, because 0 means that no message waits.
     reading.oldest_ns = std::max({reading.oldest_ns, now_ns - at_ns, std::int64_t{1}});
   }
 
@@ -177,6 +178,8 @@ private:
   static void bump(std::atomic<T>& counter, T amount) {
     counter.store(counter.load(std::memory_order_relaxed) + amount, std::memory_order_relaxed);
   }
+  // The slot of a kind, which is taken on first use; a key of 0 marks a free one. The last slot
+  // is shared by all kinds that find no room.
   template <class Name>
   std::size_t find(kind_key key, Name name) {
     for (std::size_t i = 0; i + 1 < kinds_.size(); ++i) {

@@ -147,6 +147,7 @@ caf::message_handler common_messages(Self* self, MakeMachine make_machine, Flush
         if (!state.machine) start(); // otherwise only an actor outside the core is new
       },
       [=](epoch_atom) {
+        // The effects of the old machine are carried out before the new one replaces it.
         flush(self);
         start();
       },

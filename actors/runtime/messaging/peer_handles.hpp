@@ -73,6 +73,8 @@ private:
   static bool allows(const auto& state, node_index peer, const wire_message& content) {
     const auto rules = state.context->in_force.current();
     const auto& nodes = rules->mesh().parties;
+    // While this node lags, its tables can lack a new peer. Such a peer has not retired there,
+    // so it may receive everything.
     return peer >= nodes.size() || may_receive(nodes[peer], content, *state.epoch);
   }
 

@@ -83,6 +83,8 @@ result<void> dispatch_frame(caf::scheduled_actor& self, const caf::actor& sender
   const auto element = caf::make_mailbox_element(
       caf::actor_cast<caf::strong_actor_ptr>(sender), caf::make_message_id(), {},
       to_message(std::move(content), epoch_of(frame)));
+  // The handler finds its sender in the current mailbox element, so we put ours in that place
+  // during the call.
   const auto restore = caf::detail::make_scope_guard(
       [&self, outer = self.current_mailbox_element()] { self.current_mailbox_element(outer); });
   self.current_mailbox_element(element.get());

@@ -44,6 +44,8 @@ private:
         : execution_unit(&switchboard->home_system()), owner(switchboard) {}
     void exec_later(caf::resumable* job) override {
       constexpr std::size_t max_messages = 8;
+      // `job` comes with a reference for whoever runs it. We release that if the switchboard
+      // has finished its messages here; otherwise the scheduler takes it over.
       if (job == owner && job->resume(this, max_messages) != resume_later)
         intrusive_ptr_release(job);
       else

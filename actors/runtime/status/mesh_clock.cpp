@@ -11,6 +11,8 @@ std::int64_t mesh_clock::behind_ms() const {
     sorted.push_back(ahead_ms);
   if (sorted.size() <= faulty_) return 0;
   std::sort(sorted.begin(), sorted.end());
+  // f + 1 peers are at least `lower_bound` ahead of us, and f + 1 at most `upper_bound`. Each
+  // group has an honest one.
   if (const auto lower_bound = sorted[sorted.size() - 1 - faulty_]; lower_bound > tolerance_ms)
     return lower_bound;
   if (const auto upper_bound = sorted[faulty_]; upper_bound < -tolerance_ms) return upper_bound;
@@ -25,6 +27,7 @@ static std::string in_words(std::int64_t ms) {
   constexpr unit units[] = {
       {86'400'000, " days"}, {3'600'000, " h"}, {60'000, " min"}, {1000, " s"}};
   for (const auto& each : units)
+    // A unit is used only from two of it on, so that 90 s is not rounded to "2 min".
     if (ms >= 2 * each.ms) return std::to_string((ms + each.ms / 2) / each.ms) + each.name;
   return std::to_string(ms) + " ms";
 }

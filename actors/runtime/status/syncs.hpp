@@ -86,6 +86,8 @@ public:
     const std::pair key{report.account, report.name};
     if (!all_.contains(key) && !has_room_for(report)) return std::nullopt;
     auto& stored = all_[key];
+    // The new report replaces the stored one, but the list of decisions is ours and stays. What
+    // the report has in that member are the outcomes that the process tells us.
     const auto outcomes = std::exchange(report.decisions, std::move(stored.decisions));
     if (!report.applied_height) report.applied_height = stored.applied_height;
     stored = std::move(report);

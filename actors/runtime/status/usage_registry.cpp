@@ -49,6 +49,7 @@ std::vector<usage_report> usage_registry::report(const contracts::mesh_facts& me
     for (const auto& [name, sum] : node.accounts) {
       const auto now = sum.at(now_ms);
       const auto& listed = node.newest.accounts;
+      // The accounts of a record are sorted by name.
       const auto newest = std::ranges::lower_bound(listed, name, {}, &account_usage::name);
       const auto hosted = quotas::hosted_party_of(name);
       const usage_report::account account{
@@ -59,6 +60,7 @@ std::vector<usage_report> usage_registry::report(const contracts::mesh_facts& me
       out.recent.gas_per_second += account.recent.gas_per_second;
       out.recent.bytes_per_second += account.recent.bytes_per_second;
       out.deferred += account.deferred;
+      // An empty name stands for use that belongs to no account, and counts only in the sums.
       if (!name.empty() && (account.deferred > 0 || account.recent.bytes_per_second > 0))
         out.accounts.push_back(account);
     }

@@ -119,6 +119,7 @@ private:
     const auto home = mesh_.index_of(copy.id.party); // the ledger can be ahead of the rules
     if (!home || mesh_.parties[*home].has_left()) return;
     const auto host = mesh_.host_of(*home);
+    // A report that `unreported` has made up has no height.
     const bool is_stored = copy.height > 0;
     // The chain has only the last report, which stays when its node dies. So it counts only
     // while the party's present host has made it, and vouches for it over a link.
@@ -148,6 +149,7 @@ private:
     std::vector<api::copied_contract> contracts;
     for (auto& [name, tables] : by_contract) {
       contracts.push_back({worst_of(tables), name});
+      // The tables of a made-up report are only a guess, so they are not listed.
       if (is_stored) contracts.back().tables = std::move(tables);
     }
     const auto condition = worst_of(contracts);

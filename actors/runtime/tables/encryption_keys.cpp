@@ -103,6 +103,7 @@ result<std::vector<known_key>> key_directory::read_page(bytes& cursor, std::size
   TALLYMESH_CHECK(ledger_.tables.walk_rows(
       encryption::keys_table, {cursor, {}}, [&](bytes_view key, const auto& stored) {
         auto each = encryption::wrapped_key::from_row(contracts::stored_row(*stored.row));
+        // Rows are in the order of their ids, so all wraps of one data key are neighbours.
         const bool is_new = wraps.empty() || wraps.back().id != each.id;
         if (is_new) ++ids;
         if (is_new && (ids > max_ids || wraps.size() >= max_rows))
@@ -112,7 +113,8 @@ result<std::vector<known_key>> key_directory::read_page(bytes& cursor, std::size
         return next.empty();
       }));
   cursor = std::move(next);
-  // A faulty node can claim another scope for an id.
+  // A faulty node can store a wrap with the id of another key, but with another field or scope.
+  // So wraps are grouped by all of these, and not by the id alone.
   std::map<std::tuple<encryption::key_id, std::string, std::string, std::string>,
            std::vector<encryption::wrapped_key>>
       groups;
@@ -143,6 +145,8 @@ result<void> key_directory::add_known(std::vector<encryption::wrapped_key> wraps
       key.keepers.insert(mesh.host_of(*party));
       if (std::ranges::count(key.holders, *party) == 0) key.holders.push_back(*party);
     } else if (mesh.parties[*party].moved_height > 0) {
+      // The party has moved, and the wrap can be for a key that its former host still
+      // publishes.
       TALLYMESH_TRY(const auto former_host, publisher_of(each.to.key));
       if (former_host) key.keepers.insert(*former_host);
     }
@@ -155,6 +159,7 @@ key_survey::key_survey(contracts::contract_set_ptr rules) : rules_(std::move(rul
   for (const auto& [name, entry] : rules_->contracts())
     for (const auto& table : entry.declared.tables)
       for (const auto& each : table.encrypted)
+        // Creates the entry, so that a field without data keys is reported, too.
         fields_[table.full_name + "." + table.fields[each.number].name];
 }
 
