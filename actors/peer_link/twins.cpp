@@ -42,6 +42,8 @@ void hub::detect_twin(connection& connection, peer_session& peer) {
   // calls of `has_returned` must run, because each also records its process.
   const bool link_has_returned = peer.link != nullptr && peer.has_returned(peer.link->process);
   if (!peer.has_returned(connection.process) && !link_has_returned) return;
+  // The report names both addresses and goes to both processes. So it needs a link to one of
+  // them, beside this connection to the other.
   if (peer.link == nullptr || peer.link->process == connection.process) return;
   peer.peer_twin_until = twin_expiry();
   const auto line = fmt::format("{} runs twice: two processes use its key, at {} and at {}; "

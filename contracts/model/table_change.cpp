@@ -144,6 +144,8 @@ static void assign_slots(const table& before, table& after, bool migrates) {
   }
 }
 
+/// Unlike `has_same_keys`, this is only about the primary key. It lets the kind of a field
+/// change to a comparable one, and does not look at renamed fields.
 bool has_same_key(const table& before, const table& after) {
   return std::ranges::equal(before.key, after.key, [&](field_number old, field_number next) {
     const auto &one = before.fields[old], &other = after.fields[next];

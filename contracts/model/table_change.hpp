@@ -24,8 +24,8 @@ struct table_plan {
   std::vector<std::uint8_t> added;   ///< indexes of `after` that must be built
   std::vector<std::uint8_t> dropped; ///< indexes of `before` that must be removed
 
-  /// Whether the ledger can collect the new entries in sorted runs. A unique index is searched
-  /// for each row, so it cannot.
+  /// Whether the ledger can collect the new entries in sorted runs. It cannot if a new index is
+  /// unique or belongs to a reference, because writes search such an index.
   bool builds_in_runs() const;
   /// Whether this phase must visit every row.
   bool has_work(change_phase phase) const;

@@ -496,8 +496,10 @@ result<void, refusal> row_merge::apply(given_row input,
   replaces_ = before.has_value();
   TALLYMESH_CHECK(gather(input, before));
   after_ = shared_bytes::filled(size_, [&](std::uint8_t* to) {
+    // A stored row can have a salt behind its fields. `size_` counts only the fields, so the
+    // salt is not copied.
     if (same_offsets_)
-      write_over(bytes_view(*before).first(size_), to); // without its salt
+      write_over(bytes_view(*before).first(size_), to);
     else
       write_whole(to);
   });

@@ -284,7 +284,9 @@ void appender::restore(const ledger_commit& commit, bytes_view packed) {
   tx_.put(blocks, part_key(height, block_part::block), block);
   put_erasure_index_entries(tx_, commit);
   note_restored(tx_, height);
-  if (height > last_of_gap(tx_)) return; // a damaged segment leaves the indexes intact
+  // A block above the gap replaces one of a damaged segment. The ledger has had it before, so
+  // its entries in the indexes below are still there.
+  if (height > last_of_gap(tx_)) return;
   put_retired(result, /*is_restored=*/true);
   // `versions` should have every 16th change of a row, but we do not know how many came before
   // this one. So we select one change in 16 at random, with the block's salt as the seed.
@@ -584,6 +586,8 @@ result<bool> ledger::append(std::span<const ledger_commit> commits,
             has_added_run ? runs::first_without_filters(tx, run_pages) : std::nullopt)
       runs::keyspace_writer(tx, *space).drain(drained_entries);
   }));
+  // S24: the node destroys its old vote key next, so a power loss must not take the closing
+  // block back.
   if (commits.back().handover) TALLYMESH_CHECK(sync());
   return has_added_run;
 }

@@ -119,6 +119,8 @@ change_place first_values_reader::second_change(const change& first, change_plac
   const auto key = row_key(table_.number, first.key);
   if (last.height == 0)
     fail_damaged(row_kind, key, "a change refers to it, but it does not exist");
+  // A key in `versions` ends with the height of the change, and its value is the index of the
+  // change in that block. All entries of this row begin with `row`.
   const auto oldest = version_key(key, 0);
   const auto row = bytes_view(oldest).first(oldest.size() - sizeof(block_height));
   if (cursor at(tx_, versions); at.seek(oldest) && starts_with(at.key(), row))
@@ -378,6 +380,7 @@ result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& direct
                   return std::make_unique<archive>(directory, archive_at);
                 }));
   std::unique_ptr<ledger> opened(new ledger(std::move(env), std::move(old), domain));
+  // The head is read only so that a ledger whose last block is damaged fails to open.
   TALLYMESH_CHECK(opened->head());
   // Only a merge can read the runs that an earlier release has left in its own format.
   constexpr std::size_t entries_at_once = 50'000;

@@ -77,6 +77,7 @@ result<std::vector<api::result_line>> submit_lines(client::connection& node, std
 }
 
 result<std::uint64_t> head_height(client::connection& node, bool is_latest) {
+  // We need only the height that comes with a page of rows, so we ask for a single row.
   TALLYMESH_TRY(
       const auto page,
       node.row_page("mesh.accounts",
@@ -134,6 +135,9 @@ result<std::set<row_key>> ordered_erasures(client::connection& node) {
   return keys;
 }
 
+/// The three built-in tables have no `retire` rule. Deliveries retire by their age, and the
+/// rows of the settlement together with the row that they have settled
+/// (contracts/builtin/mesh/retention.cpp).
 bool may_retire(const contracts::table& declared) {
   const auto& name = declared.full_name;
   return declared.retire || name == "settlement.entries" || name == "settlement.closed_rows"
@@ -277,6 +281,8 @@ result<row_key> present_key_of(client::connection& node, const table_binding& bi
       if (is_anonymised) continue;
       return key;
     }
+    // These are the rows that the same operation has moved to the same key before this one.
+    // Their arrivals look like that of this row, so we must skip as many.
     auto earlier_moves = std::ranges::count(std::span(changes).first(index), departure);
     const key_change arrival{.operation = departure.operation, .other = key};
     key = departure.other;

@@ -107,8 +107,9 @@ result<last_change> last_change_of(client::connection& node, const contracts::ta
 result<row_key> present_key_of(client::connection& node, const table_binding& binding,
                                row_key key, std::uint64_t since, std::uint64_t through);
 
-/// The rows of a snapshot that have the constants of the binding, with all fields and their
-/// last author. `on_page` gets the number of rows before they are visited.
+/// The rows of a snapshot that have the constants of the binding, with all fields. Unless the
+/// binding is a mirror, they also have their last author. `on_page` gets the number of rows
+/// before they are visited.
 result<void>
 each_chain_row(client::connection& node, const table_binding& binding, std::uint64_t height,
                const std::function<result<void>(std::size_t)>& on_page,

@@ -186,6 +186,8 @@ result<encryption::data_key> encryptor::key_for(const encryption::argument& argu
     return key;
   }
   if (!*found) {
+    // `key` is still the blank one from `try_emplace`. Its ciphertexts are never used, because
+    // `apply` must not be called while a reader is awaited.
     awaits_reader_ = true;
     return key;
   }

@@ -27,6 +27,8 @@ void exponential_backoff::begin(std::int64_t now_ms, std::int64_t min_ms, std::i
 constexpr std::int64_t load_memory_ms = 250;
 
 void load_meter::advance(std::int64_t now_ms, bool was_busy) {
+  // After so long a step, the old averages are as good as forgotten. So the limit costs
+  // nothing, and it bounds the product in `approach`.
   constexpr std::int64_t max_step_ms = 1'000'000;
   const auto step_ms = std::clamp<std::int64_t>(now_ms - at_ms_, 0, max_step_ms);
   at_ms_ = now_ms;

@@ -94,8 +94,9 @@ std::vector<question> execution_fetch::take(node_index sender, const fetched_exe
   if (!source_) return next_source(/*may_wait=*/true);
   if (sender != *source_ || reply.part.empty() || reply.offset != parts_.size()) return {};
   if (parts_.empty()) total_bytes_ = reply.total_bytes;
-  // The node may have erased something between two parts. Then it can be asked again from the
-  // start.
+  // An honest node may have erased something between two parts, so we trust it no less. But its
+  // parts no longer fit together. We try the other sources first, and then this one again from
+  // the start.
   if (reply.execution != agreed_ || reply.total_bytes != total_bytes_
       || reply.erased != source_erased_)
     return give_up(trust::fine);

@@ -57,6 +57,8 @@ public:
       // If a row is erased several times in one round, its history should be walked only once.
       // So a later order replaces an earlier one in `histories_`, but only if it covers it.
       std::optional<change_place> distinction;
+      // An order for an earlier key erases only the row with its identity, so it shares a walk
+      // only with orders for that row. An order that spares rows gets a walk of its own.
       if (each.is_earlier_key)
         distinction = each.identity;
       else if (!history.through.covers_earlier_orders())
@@ -338,6 +340,7 @@ private:
   const storage::ledger_head head_; ///< later orders wait for the next round
   block_height through_;            ///< the orders up to this height are collected
   operations_to_erase affected_;
+  /// The erasing uses up `histories_`. This keeps all of them for `set_erased_through`.
   std::vector<storage::history_cursor> rows_;
   // What is left to do.
   std::vector<storage::history_cursor> histories_;

@@ -84,11 +84,14 @@ result<bool, refusal> change(transaction& tx, mesh_facts::party& party,
 
 result<std::vector<std::string>, refusal> apply(transaction& tx, mesh_facts& mesh,
                                                 const value_map& arguments) {
-  const auto& before = tx.rules().mesh(); // its names are indexed
+  // We search the mesh as it was before the list, because its names are indexed. It lacks the
+  // parties that the list admits, but no name occurs twice, and a new party cannot be a host.
+  const auto& before = tx.rules().mesh();
   std::vector<std::string> settling;
   std::string previous;
   bool has_changed = false;
   for (const auto& each : list_in(arguments)) {
+    // One search is for the party, and one for its host.
     TALLYMESH_CHECK(tx.charge_party_searches(2));
     TALLYMESH_TRY(const auto requested, read_entry(before, *each.as<value_map>()));
     if (requested.name <= previous) return requested.refused("not_sorted");

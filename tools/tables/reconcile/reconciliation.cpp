@@ -207,8 +207,8 @@ private:
     }
   }
 
-  /// Calls `visit` with each readable row in a line that is needed, and `refuse` with
-  /// others.
+  /// Goes through the rows in the lines that are needed. It calls `refuse` with those that
+  /// cannot be read, and `visit` with the others if they meet the conditions.
   template <class Needed, class Visit, class Refuse>
   result<void> each_local(row_reader& reader, Needed is_needed, Visit visit, Refuse refuse) {
     for (;;) {

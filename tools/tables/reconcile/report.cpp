@@ -124,6 +124,8 @@ std::string table_and_height(const reconcile_result& outcome) {
          + (outcome.time_ms == 0 ? "" : " (" + time_text(outcome.time_ms) + ")");
 }
 
+/// The column "chain" has the value on the chain, and "on the chain" has the text of
+/// `story_of`.
 const std::vector<column> row_columns{{"key"},   {"line", /*right=*/true}, {"field"}, {"yours"},
                                       {"chain"}, {"on the chain"}};
 

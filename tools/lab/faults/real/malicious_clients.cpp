@@ -75,7 +75,8 @@ malicious_clients::~malicious_clients() {
 
 void malicious_clients::flood_operations(std::uint16_t node, std::uint64_t rate_per_s,
                                          duration lasting) {
-  // The number of earlier floods gives each one other random numbers.
+  // The number of earlier floods gives each one other random numbers. The constant is "flood"
+  // in ASCII, and sets them apart from other uses of the seed.
   threads_.emplace_back([this, node, rate_per_s, lasting, seed = seed_ + threads_.size()] {
     client::connection over(gateways_[node]);
     simulation::random_source chance(simulation::mix(seed ^ 0x666C6F6F64));
@@ -92,6 +93,7 @@ void malicious_clients::flood_operations(std::uint16_t node, std::uint64_t rate_
 void malicious_clients::flood_garbage(std::uint16_t port, std::uint64_t rate_per_s,
                                       duration lasting) {
   threads_.emplace_back([this, port, rate_per_s, lasting, seed = seed_ + threads_.size()] {
+    // The constant is "garb" in ASCII, and has the same purpose as that in `flood_operations`.
     simulation::random_source chance(simulation::mix(seed ^ 0x67617262));
     at_rate(rate_per_s, lasting, stopping_, [&](std::uint64_t count) {
       for (std::uint64_t i = 0; i < count && !stopping_; ++i)

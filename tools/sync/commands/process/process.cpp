@@ -157,8 +157,8 @@ public:
     return now;
   }
 
-  /// A report that fails is left out: the gateway notices the silence. A copy sends none,
-  /// because it would replace that of the original.
+  /// A report that fails is left out: the gateway notices the silence. A clone of the database
+  /// (origin.hpp) sends none, because it would replace that of the original.
   void report_state(process_state state, std::string_view problem = {}) {
     if (!origin_) return;
     const auto started = steady::now();
@@ -365,6 +365,8 @@ private:
     for (auto last_change = steady::now(); !is_stopping();) {
       TALLYMESH_TRY(const auto round, source_->send());
       TALLYMESH_TRY(const bool has_more, source_->has_unsent(newest));
+      // A source can keep the callbacks of `send_initial_load` and go on loading in `send`,
+      // which opens the bar again.
       load_bar_.reset();
       // A round without progress ends the loop, unless it was delayed, or the source is still
       // reading.
@@ -452,6 +454,7 @@ private:
     for (auto pause = min_poll_pause; !is_stopping() && !has_finished(applying_);) {
       const auto round = steady::now() >= next_maintenance_ ? maintain() : source_->send();
       if (!round && round.error().code != errc::overloaded) return round.error();
+      // The round can have opened the bar again, as in `send_present_entries`.
       load_bar_.reset();
       if (round) delay_ = round->delay;
       const bool is_busy = round && round->has_progress;
