@@ -60,7 +60,8 @@ result<tls_identity> make_tls_identity(const std::string& host) {
   const openssl_ptr<BIO> certificate_pem(BIO_new(BIO_s_mem()), BIO_free_all),
       key_pem(BIO_new(BIO_s_secmem()), BIO_free_all);
   auto* x509 = certificate.get();
-  // Valid since yesterday, because the clocks of clients may be behind.
+  // The certificate is valid since yesterday, because the clocks of clients may be behind. Its
+  // end is two days early, so that the whole period stays one day below `certificate_days`.
   const bool is_made =
       key && x509 && certificate_pem && key_pem && X509_set_version(x509, X509_VERSION_3) == 1
       && set_random_serial(*x509) && describe_host(*x509, host)

@@ -25,7 +25,8 @@ error refusal_of(admission verdict, const operation_id& id) {
   case admission::conflict:
     return id_taken(id);
   case admission::too_large:
-  case admission::erased: // a request always has its arguments
+  // `erased` cannot occur here, because the operation of a request always has its arguments.
+  case admission::erased:
     return make_error(errc::too_large, "the operation is larger than a batch may be");
   case admission::forked:
     return make_error(errc::unavailable, "this node was restored from an older copy, so the "
@@ -164,6 +165,8 @@ void submissions::enter(const waiting_client_ptr& client) {
                           });
   for (std::size_t i = 0; i < client->requests.size(); ++i)
     client->open += client->is_open(i) ? 1 : 0;
+  // A lookup is not passed to the mempool, so no verdict would end its wait for `accepted`. It
+  // gets the present state at once.
   if (client->open == 0 || (client->is_lookup && client->until == wait_for::accepted))
     return finish(client);
   if (!quota_.take(client->quota_share, client->account, client->open))

@@ -101,8 +101,8 @@ void audit_trail::state_purpose(std::string_view header) {
   const auto purpose = header.substr(0, header.find(' '));
   if (purpose != "sql" && purpose != "export") return;
   const std::lock_guard lock(mutex_);
-  // Only a read or an export takes the stated kind. A search or a login, for example, keeps its
-  // own.
+  // Only a read, an SQL query or an export takes the stated kind, and only if it is not quiet.
+  // A search or a login, for example, keeps its own.
   if (is_quiet_ || (request_.kind != "read" && request_.kind != "sql" && !is_export_)) return;
   request_.kind = purpose;
   is_export_ |= purpose == "export";
@@ -129,6 +129,8 @@ void audit_trail::select(std::string_view term) {
   auto& selection = request_.selection;
   // The client's SQL text can fill `max_selection_bytes`, so our own terms get room beyond it.
   if (request_.kind == "search" || selection.size() > max_selection_bytes + 1024) return;
+  // A term is added only if the selection does not have it yet. The spaces make the search
+  // match only at the start of a word.
   if (selection.empty())
     selection = term;
   else if ((" " + selection).find(" " + std::string(term)) == selection.npos)

@@ -40,6 +40,7 @@ result<operation_lines> read_operations(const call& handled, bool is_ndjson,
     if (handled.restriction && each.content) {
       TALLYMESH_CHECK(handled.restriction(*each.content));
     }
+  // `take_lines` has removed what it has read from `text`, so any rest is beyond the limit.
   if (text.empty()) return lines;
   return make_error(errc::too_large, "more than " + std::to_string(limit)
                                          + " lines; split them into several requests");
@@ -148,6 +149,7 @@ result<void> submit_changed_lines(const call_ptr& handled, operation_lines lines
   handled->api.await_tables({consistency::latest}, [=](const result<void>& fresh) {
     continue_on(workload::bulk, handled, respond, [=]() -> result<void> {
       TALLYMESH_TRY(const auto renewed, reauthenticated(*handled));
+      // If the tables are not known to be fresh, the limit 0 finds no row, so none is skipped.
       TALLYMESH_TRY(const auto unchanged,
                     unchanged_among(renewed->context(), *waiting, fresh ? SIZE_MAX : 0));
       // To skip a row reveals its values. If that cannot be logged, all rows are submitted.

@@ -42,7 +42,8 @@ std::string datetime_text(std::string text) {
   constexpr std::int64_t day_ms = 24 * 60 * 60 * 1000;
   if (text.size() <= seconds_end) return text;
   const auto zone = std::min(text.find_first_of("Z+-", seconds_end), text.size());
-  // 24:00:00 is the midnight that ends the day, so we parse 00:00:00 and add a day.
+  // 24:00:00 is the midnight that ends the day, so we parse 00:00:00 and add a day. Only zeros
+  // may follow as its fraction, and then a time zone must. Without a zone, it is not converted.
   if (text.compare(date_bytes, 9, "T24:00:00") == 0
       && text.find_first_not_of(".0", seconds_end) == zone) {
     const auto start =

@@ -197,9 +197,9 @@ void block_verifier::merge(std::vector<verified_block> other) {
         batch = merge_erased(*batch, *other[i].batches[k]);
     if (!block.finalization) block.finalization = std::move(other[i].finalization);
   }
-  // The blocks beyond the shorter copy are missing in that copy. If one of them lacked content,
-  // the caller would count a witness that has never sent it. So the result ends before such a
-  // block.
+  // The caller counts the sender of each copy as a witness that the missing content is erased.
+  // But the sender of the shorter copy has said nothing about the later blocks. So the result
+  // ends before the first of these that lacks content.
   gathered_.erase(
       std::find_if(gathered_.begin() + std::ssize(other), gathered_.end(), lacks_content),
       gathered_.end());

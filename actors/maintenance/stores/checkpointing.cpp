@@ -138,7 +138,9 @@ private:
   /// The checkpoint to hash next; 0 if there is none. Only certified ones and the newest one
   /// are worth it, and none during which a contract was changing in steps (S39.1).
   result<block_height> next_to_hash(const recent_checkpoints& recent) const {
-    for (const auto& [local, certified] : recent.entries) // so that one of them gets finished
+    // We stay with the checkpoint that we have begun. If each newer one took its place, it
+    // could happen that none gets finished.
+    for (const auto& [local, certified] : recent.entries)
       if (local.height == hashing_ && local.chunks == 0) return hashing_;
     for (const auto& each : recent.entries) {
       if (each.local.chunks > 0 || (!each.certified && &each != &recent.entries.front()))

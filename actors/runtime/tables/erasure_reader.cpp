@@ -78,6 +78,8 @@ result<void> erasure_reader::add_to(contracts::erasure::place_list& list, const 
     if (auto places = contracts::erasure::places_in(text_in(each, "places")))
       attested.emplace(text_in(each, "by"), std::move(*places));
   list.add_order(order, names, attested);
+  // The copies only tell whom the erasure waits for, and do not change the verdict, because a
+  // node waits for each of them. So they are read only while the verdict is `waiting`.
   if (list.outcome() != contracts::erasure::verdict::waiting) return {};
   if (!all_copies_) {
     TALLYMESH_TRY(all_copies_, copies());

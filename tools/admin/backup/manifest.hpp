@@ -38,7 +38,7 @@ result<void> write_manifest(const fs::path& directory, const manifest& contents,
                             const recipient_key& recipient);
 /// Also checks that all listed files are regular files inside `directory`, and the sizes of
 /// unencrypted ones. Errors: not_found, damaged, unsupported, forbidden (no key or another
-/// one).
+/// one), conflict (a key for a backup that is not encrypted).
 result<manifest> read_manifest(const fs::path& directory, const decryption_key& key);
 
 /// Passes the clear text of a file to `on_piece`. Errors: storage, and those of `decrypt` and
@@ -50,7 +50,7 @@ result<checksum> read_clear(const fs::path& file, const decryption_key& key,
 result<checksum> checksum_of(const fs::path& file, const fs::path& copy,
                              const progress_handler& on_progress,
                              const decryption_key& key = {});
-/// The clear text. Errors: those of `configs::read_file` and `decrypt`.
+/// The clear text. Errors: those of `configs::read_bounded` and `decrypt`.
 result<std::string> read_small_file(const fs::path& file, const decryption_key& key);
 /// Creates `file` and its directory. Errors: storage, and those of `encrypt`.
 result<checksum> write_file(std::istream& content, const fs::path& file,

@@ -603,8 +603,8 @@ command& declare_change(command& to, const options_ptr& options,
 }
 
 /// Gives a node on a new host the gateway of a founder. Returns its URL; empty if it stays as
-/// it is. `earlier`: the address of the last call, whose settings the operator may have
-/// changed.
+/// it is. `earlier` is the address in the previous invitation. If it is the same, the settings
+/// stay unless a port is chosen, because the operator may have edited them since.
 result<std::string> prepare_gateway(const change_options& options, const invitation& own,
                                     const std::string& earlier) {
   const auto directory = fs::path(options.where.mesh) / own.node;
@@ -665,6 +665,8 @@ exit_code run_join(const change_options& options, const std::string& file,
   const auto text = configs::read_bounded(file, std::size_t{1} << 30);
   if (!text) return report(text.error());
   const auto welcome = parse_json(*text);
+  // If the file is not JSON, the three checks below are skipped. Its error then takes the place
+  // of the result of `join`, so that both are reported with the name of the file.
   if (welcome && member(*welcome, "founders")) {
     const auto code = join_as_founder(options.where.mesh, *welcome, options.fingerprint, args);
     return code ? *code

@@ -272,6 +272,8 @@ void plan_all_triggers(plan_builder& builder) {
     for (const bool is_delete : {false, true})
       for (const auto& path : cascade_paths(source, is_delete))
         triggers_of_parents[path.reached->table.name] += joined(source.table.triggers);
+    // A table without triggers has none to keep, and would capture nothing. So it gets them
+    // even if it is an ancestor of a blocked table.
     if (source.table.triggers.empty()
         || !with_unchanged_triggers.contains(source.table.sql_name))
       plan_triggers(builder, source);
@@ -334,8 +336,9 @@ void plan_backfill(plan_builder& builder, const table_binding& binding,
   auto source = binding.capture();
   std::erase_if(source.columns,
                 [&](const auto& other) { return !other.is_key && other.name != column.name; });
-  // A partner's migration fills the new column with its default. A backfill replaces no value
-  // of the chain, so if that default came first, it would keep out the adopter's real value.
+  // If this database has joined the contract, its migration has filled the new column with the
+  // default. A backfill replaces no value of the chain, so if that default came first, it would
+  // keep out the adopter's real value. So we do not send the default.
   const auto default_value = constant_default(column);
   // To leave out the default, the statement compares with `<>`. JSON, and the types that we
   // only pass on as text, may have no such comparison.
@@ -377,8 +380,8 @@ void plan_backfills(plan_builder& builder) {
 void plan_grants(plan_builder& builder) {
   auto& planned = builder.out;
   const auto& rights = builder.input.catalog.rights;
-  // The grants so far can include the one that lets us act as a replica (see `check_triggers`).
-  // So we already ask for the rights that a replica needs.
+  // The grants so far can include the one that lets us act as a replica (see `check_triggers`
+  // in table_plans.cpp). So we already ask for the rights that a replica needs.
   const bool is_replica = planned.acts_as_replica || !planned.grants.empty();
   auto& for_keys = builder.state.is_set_up() ? planned.later_grants : planned.grants;
   for (const auto& binding : planned.tables) {
@@ -411,8 +414,8 @@ void plan_grants(plan_builder& builder) {
     planned.notes.push_back(rights.limitation);
 }
 
-/// Notes if partners can see parts of our transactions, because each exception to that promise
-/// must be named.
+/// Partners normally get each of our transactions whole. If they can see parts of one, the plan
+/// says so in a note, with the cause.
 void plan_transactions(plan_builder& builder) {
   auto& planned = builder.out;
   planned.is_atomic = builder.file.is_atomic;
@@ -489,6 +492,8 @@ void set_versions(plan& planned, const client::session& session) {
       described +=
           joined({field->name, column.name, column.type.text(), rule.constant, rule.zone});
     binding.load_version = derived_name(described);
+    // `loaded` becomes the plan's `load_version`, so only a table that receives goes into it.
+    // The others go into `all`, which changes only the plan's `version`.
     (binding.receives ? loaded : all) += binding.load_version;
     all += binding.contract->source.hex() + (binding.range ? "serial" : "")
            + (binding.rules.has_deferred_key ? "deferred" : "")

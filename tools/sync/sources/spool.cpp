@@ -71,6 +71,9 @@ private:
     std::visit([this](auto& alternative) { this->transfer(alternative); }, content.data);
   }
   void transfer(row_key& key) { (*this)(key.table, key.hex); }
+  /// A member that is not listed here is lost in the file. Three are left out: `is_postponed`
+  /// is set only later, by the streamer; only entries of the outbox have `request.add`; and the
+  /// synchronisation does not use the `tag` of an error.
   void transfer(streaming::logged_change& change) {
     auto& request = change.request;
     std::vector<std::pair<std::string, std::string>> reached(change.reached.begin(),

@@ -45,6 +45,7 @@ static bool holds_after_a_plan(std::string_view rule) {
 }
 
 void checker::report(int node, std::string rule, std::string text) {
+  // With `treason_`, f + 1 nodes are faulty, so no other rule can be expected to hold.
   if (treason_ && rule != halts_at_a_contradiction) return;
   // After a recovery plan, only some rules still hold for single nodes. Violations of the
   // `whole_mesh` (a negative number) always count.
@@ -453,6 +454,8 @@ std::string checker::why_closing_is_invalid(const block& content,
   // The first block of an epoch also has a closing block as its parent, but is no flush block.
   if (!before.closes || before.epoch != content.epoch)
     return content.is_flush() ? "follows no closing block" : "";
+  // Each flush block names the closing block in `closes->first`. That is the parent, unless the
+  // parent is a flush block too.
   const auto& first = before.is_flush() ? before.closes->first : parent.id;
   return content.closes && content.closes->first == first ? ""
                                                           : "does not name the closing block";

@@ -70,8 +70,9 @@ result<void> store_mirrored(replica& transaction, const table_binding& binding,
   return {};
 }
 
-/// A key that does not fit its columns fails a whole statement in some databases. It has no
-/// row, so the keys are halved until the others are deleted.
+/// In some databases, a key that does not fit its columns fails the whole statement. No row can
+/// have such a key. So the keys are halved until it is alone, and the rows of all other keys
+/// are deleted.
 result<void> remove_mirrored(replica& transaction, const table_binding& binding,
                              std::span<const mirrored_row* const> rows,
                              rejected_rows& rejected) {
@@ -204,7 +205,9 @@ result<void> write_history(local_database& local, const plan& planned,
                                                        : "not in " + sql.text_list(spared)}}));
       if (!event.removes_row()) continue;
     }
-    if (planned.keeps_lost_rows) continue; // R4.5: lost changes can have this place
+    // R4.5: the history can still have changes of lost blocks. The chain uses their heights and
+    // numbers again, and these are the primary key, so nothing is added for now.
+    if (planned.keeps_lost_rows) continue;
     auto action = event.migration ? std::string("migration") : std::string(event.action);
     if (event.kind == "erase") action = event.kind;
     rows.push_back(

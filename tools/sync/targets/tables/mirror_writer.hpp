@@ -1,4 +1,5 @@
-// Writes mirrors and tally_history, within a transaction. One thread.
+// Writes mirrors and tally_history, within a transaction of the caller. Only `empty_mirrors`
+// begins its own. One thread.
 //
 // A mirror belongs to us, so its rows are not locked first, not copied for undo, and not read
 // back. They are stored whole, many in a statement. Such a statement fails for a single bad row

@@ -122,8 +122,9 @@ result<void> replica::begin() {
 }
 
 /// In MySQL, LOCK TABLES on a captured table also locks the outbox, because its triggers write
-/// that. No captured table can be written then, but the others need not wait. Unless they have
-/// triggers of the application: only the outbox shows what these do to captured tables (R2.2).
+/// that. No captured table can be written then, but the others need not wait. They do wait if
+/// our writes fire triggers of the application, because only the outbox shows what these do to
+/// captured tables (R2.2).
 result<void> replica::begin_batch() {
   const auto begun = begin();
   if (begun || outbox_ != outbox_state::locked || begun.error().code != errc::overloaded
@@ -295,6 +296,7 @@ result<std::vector<exact_row>> replica::read(const local_table& table,
                      {{"values", tagged}, {"table", table.sql_name}, {"condition", condition}},
                      [&](database::session::row found) {
                        const auto values = found.values;
+                       // A value that is too large comes as "!" (dialect::tagged_value).
                        is_too_large = is_too_large || std::ranges::count(values, "!") > 0;
                        auto& row = rows.emplace_back();
                        for (std::size_t i = 0; i < values.size(); ++i)

@@ -20,7 +20,7 @@ namespace tallymesh::tally::sync {
 /// By column, values that dialect::parameter writes exactly as they were read.
 using exact_row = std::map<std::string, database::cell>;
 
-/// "column = value and …" for those columns of the table that `row` has.
+/// "column = value and …" for each column of `row`. The table gives the operators for equality.
 sql_fragment matching(const dialect& sql, const local_table& table, const exact_row& row);
 /// Only these columns.
 exact_row part_of(const exact_row& row, const std::vector<std::string>& columns);

@@ -230,6 +230,8 @@ private:
   bool is_alone() {
     constexpr std::int64_t max_report_age_ms = 15'000;
     const auto reports = chain_.node.syncs();
+    // The node gives `problem` only to the account that has reported, even if the text is
+    // empty. So its presence tells our reports from those of other accounts with the same name.
     return !reports || std::ranges::none_of(*reports, [&](const api::sync_status& report) {
       return report.name == file_.name && report.problem && report.age_ms < max_report_age_ms
              && report.state != "stopped" && report.location != derived_name(host_name());
@@ -464,6 +466,7 @@ private:
     };
     if (const auto* declared = writer.schema.declared) {
       TALLYMESH_CHECK(read_snapshot(chain_.node, cursor.table, cursor.height, send_page));
+      // A row that retired before the first snapshot was never in the topic, so we begin there.
       TALLYMESH_CHECK(each_retired_row(chain_.node, *declared, cursor.first_height,
                                        cursor.height, send_retired));
     }
