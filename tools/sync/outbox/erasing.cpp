@@ -266,7 +266,8 @@ private:
     const bool is_deleted = row_.stage == erasure_stage::deleted;
     if (!is_deleted && binding_->rules.has_deferred_key) { // both can have the key (R6.5)
       trail_.state = is_finished(stored) ? finding::followed : finding::unsettled;
-      if (is_finished(stored)) row_.stage = erasure_stage::replaced;
+      if (stored.status == entry_status::done) row_.stage = erasure_stage::replaced;
+      if (stored.status == entry_status::discarded) take_discarded_arrival();
       return {};
     }
     const auto values = change.after ? digest_of(*change.after) : "";
@@ -327,8 +328,21 @@ private:
                   local_.exists("has_insert_discarded_since",
                                 {{"key", local_.sql().text(row_.local_key.to_text())},
                                  {"height", row_.height}}));
-    if (is_inserted) row_.stage = erasure_stage::replaced;
+    if (is_inserted) take_discarded_arrival();
     return {};
+  }
+
+  /// Another row has come to the key, and a person has discarded that change. If an index
+  /// enforces the key, the erased row must have left it. A declared key (R7.10) can have both
+  /// rows now, and later changes do not show which of them they concern. So we can never
+  /// confirm that the erased one has gone (R4.9).
+  void take_discarded_arrival() {
+    if (binding_ == nullptr || !binding_->rules.has_declared_key) {
+      row_.stage = erasure_stage::replaced;
+      return;
+    }
+    row_.stage = erasure_stage::kept;
+    row_.problem = "a person has discarded another row with its key, which no index enforces";
   }
 
   /// A digest of the row's erased values, by which we know it again if it is deleted and
