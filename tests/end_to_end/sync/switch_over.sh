@@ -157,6 +157,21 @@ a_hand_over_can_be_repeated_and_cancelled() {
   at_partner db_gives 'select id from items order by id' 1 2
 }
 
+scenario a_contract_with_a_dropped_table_can_be_handed_over sqlite
+a_contract_with_a_dropped_table_can_be_handed_over() {
+  share_with_partner 'create table items (id int primary key); create table notes (id int primary key)'
+  db 'drop table notes'
+  on 0 draft
+  change_contract propose app-2.lua
+  on 0 accept --yes
+  at_partner on 0 accept --yes
+  once && at_partner once
+  switch_over sync partner 3
+  at_partner db 'insert into items values (1)'
+  at_partner once && once
+  db_gives 'select id from items' 1
+}
+
 scenario the_former_writer_consents_to_its_triggers mariadb
 the_former_writer_consents_to_its_triggers() {
   share_with_partner 'create table items (id int primary key); create table notes (id int primary key);

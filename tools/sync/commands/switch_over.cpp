@@ -283,7 +283,8 @@ result<std::map<std::string, std::string>> next_versions(const settings& file,
     auto& source = sources[path];
     TALLYMESH_TRY(source, handed_over_text(present.source, *contract, successor, last_keys));
     TALLYMESH_TRY(const auto next, check_contract(source, path));
-    for (const auto& declared : next.tables)
+    for (const auto& declared : next.tables) {
+      if (declared.is_dropped) continue;
       if (declared.storers.size() != 1
           || declared.storers.front().type != contracts::grantee::kind::account
           || declared.storers.front().name != successor)
@@ -291,6 +292,7 @@ result<std::map<std::string, std::string>> next_versions(const settings& file,
                           declared.full_name
                               + " has rights of its own; propose a version in "
                                 "which it has `store = writers` again");
+    }
     const auto earlier = read_contract_file(path);
     if (earlier && !has_last_keys_for(*earlier, successor))
       return make_error(errc::conflict, path + " exists; remove it first");
