@@ -31,6 +31,16 @@ a_copy_runs_only_when_an_administrator_has_registered_it() {
   soon certificate_says waiting '{"hq/sync": "waiting"}'
 }
 
+scenario a_removal_without_the_node_says_that_the_copy_stays_registered sqlite
+a_removal_without_the_node_says_that_the_copy_stays_registered() {
+  init 0 --mirror trade.items
+  once
+  down
+  on 0 remove --mirrors --yes
+  out_has 'tally copy end'
+  up
+}
+
 scenario an_administrator_ends_a_copy_that_is_gone sqlite
 an_administrator_ends_a_copy_that_is_gone() {
   put items '{"id":1,"name":"SECRET"}' '{"id":2}'

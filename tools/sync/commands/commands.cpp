@@ -1017,7 +1017,7 @@ outcome remove(const settings& file, const remove_options& options, const invoca
   // must not tell the mesh that the original has gone.
   auto node = connect_gateway(file);
   const auto check = node ? origin_check::open(file, local, *node) : node.error();
-  const bool has_report = check && check->verify_origin();
+  const auto is_original = check ? check->verify_origin() : check.error();
   TALLYMESH_TRY(auto state, local.state());
   // The slot can have outlived the file of the state. Its name follows from the instance, which
   // can be derived again for a log.
@@ -1053,8 +1053,14 @@ outcome remove(const settings& file, const remove_options& options, const invoca
   // "-wal" and "-shm" are files of SQLite, and "-tally" is the file of the process lock.
   for (const auto* suffix : {"", "-wal", "-shm", "-tally"})
     if (file.has_state_file()) std::filesystem::remove(file.state_path() += suffix, absent);
-  const auto note =
-      has_report ? report_removal(file, std::move(*node), state.instance, left) : "";
+  std::string note;
+  if (is_original)
+    note = report_removal(file, std::move(*node), state.instance, left);
+  else if (state.is_set_up() && !state.is_copy
+           && advice_of(is_original.error()) != advice::database_is_copy)
+    note = "unless this database is a clone of another one, erasures wait for it until an "
+           "administrator runs `tally copy end`, because the chain was not told: "
+           + is_original.error().context;
   if (!args.json() && !note.empty()) std::cout << printable(note) << '\n';
   if (args.json()) print_json(json::object{{"steps", done}});
   return exit_code::ok;
