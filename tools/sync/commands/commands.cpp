@@ -515,8 +515,9 @@ result<std::uint64_t> keep_local_values(local_database& local, const decision_op
   return count;
 }
 
-/// Decides about the selected rows of tally_held, and takes their numbers and keys out of
-/// `rows`. Returns how many rows it has decided.
+/// Decides about the selected rows of tally_held, and takes their numbers out of `rows`. The
+/// keys stay, because they can also name deletes that wait in the inbox (L9). Returns how many
+/// rows it has decided.
 result<std::uint64_t> decide_held_rows(local_database& ours, selection& rows,
                                        const decision_options& options, decision choice,
                                        const invocation& args) {
@@ -534,7 +535,6 @@ result<std::uint64_t> decide_held_rows(local_database& ours, selection& rows,
   const auto count =
       decide_held(ours, rows, options.overwrites ? decision::overwrite : choice, deletes);
   rows.numbers.clear();
-  rows.rows.clear();
   return count;
 }
 
