@@ -252,6 +252,15 @@ the_advice_breaks_no_later_migration() {
   pages_have_arrived
 }
 
+scenario a_later_version_can_bring_the_first_encrypted_field sqlite
+a_later_version_can_bring_the_first_encrypted_field() {
+  share_with_partner 'create table people (id int primary key)'
+  db 'alter table people add phone varchar(20)'
+  on 0 draft --encrypt people.phone
+  file_has app-2.lua 'encrypted(' 'local key_holders = { "hq" }'
+  change_contract propose app-2.lua
+}
+
 scenario a_widened_column_keeps_its_attributes mariadb
 a_widened_column_keeps_its_attributes() {
   share_with_partner "create table pages (id int primary key, title varchar(3) collate utf8mb4_bin comment 'shown')"

@@ -218,6 +218,29 @@ const std::string writers_start = "\nlocal writers = ",
                   last_keys_start = "\nlocal last_keys = { -- of the former writer, for `tally "
                                     "sync take-over`";
 
+std::string key_holders_line(const std::string& nodes) {
+  return "local key_holders = " + nodes + " -- only these nodes can decrypt\n";
+}
+
+/// The nodes that decrypt the first encrypted field of a later version, in Lua. As in
+/// `contract_text`, these are the readers, or the writers if anyone may read. An account has no
+/// key, so its node takes its place. Empty if `head` lacks the line.
+std::string key_holders_in(const std::string& head) {
+  const auto rest_of_line = [&](const std::string& start) {
+    const auto at = head.find(start);
+    if (at == head.npos) return std::string();
+    const auto first = at + start.size();
+    return head.substr(first, head.find('\n', first) - first);
+  };
+  auto nodes = rest_of_line("\nlocal readers = ");
+  if (nodes.find(lua_string("anyone")) != nodes.npos) nodes = rest_of_line(writers_start);
+  for (auto at = nodes.find('@'); at != nodes.npos; at = nodes.find('@')) {
+    const auto account = nodes.rfind('"', at) + 1;
+    nodes.erase(account, at + 1 - account);
+  }
+  return nodes;
+}
+
 std::string last_key_start(const std::string& generator) {
   return "\n  [" + lua_string(generator) + "] = ";
 }
@@ -299,9 +322,8 @@ std::string contract_text(const std::string& name, const std::vector<table_draft
   const bool owners_erase = std::erase(erasers, row_owners) > 0;
   text += (erasers.empty() ? "" : erasers_start + lua_list(erasers)) + "\n";
   if (any_field([](const field_draft& field) { return field.type.is_encrypted; }))
-    text += "local key_holders = "
-            + lua_list(rights.readers.empty() ? rights.writers : rights.readers)
-            + " -- only these nodes can decrypt\n";
+    text +=
+        key_holders_line(lua_list(rights.readers.empty() ? rights.writers : rights.readers));
   if (const auto owned = std::ranges::find(tables, true, &table_draft::has_owner);
       owned != tables.end()) {
     // The draft is copied only because `find` is not const.
@@ -338,8 +360,8 @@ result<std::string> next_version_text(std::string source, const contracts::contr
                                       const std::vector<table_draft>& tables) {
   const auto lacks = [&](const std::string& part) { return lost_layout(present, part); };
   const auto version = "version = " + std::to_string(present.version) + ",";
-  // The version of the contract is the last one before the tables. All edits below come after
-  // it, so `start` and `at` stay valid.
+  // The version of the contract is the last one before the tables. The edits of tables come
+  // after it, so `start` and `at` stay valid.
   const auto start = source.find("\n  tables = {\n"), at = source.rfind(version, start);
   if (start == source.npos || at == source.npos)
     return lacks(start == source.npos ? "`tables = {`" : "`" + version + "`");
@@ -360,8 +382,15 @@ result<std::string> next_version_text(std::string source, const contracts::contr
     source.replace(first + opening.size(), block.size(),
                    with_declarations(block, declarations_of(table, head)));
   }
-  return source.replace(at, version.size(),
-                        "version = " + std::to_string(present.version + 1) + ",");
+  const bool lacks_key_holders = source.find(", key_holders)", start) != source.npos
+                                 && head.find("key_holders") == head.npos;
+  source.replace(at, version.size(), "version = " + std::to_string(present.version + 1) + ",");
+  if (!lacks_key_holders) return source;
+  // If a person has removed what we need here, `draft` asks them to correct the text.
+  const auto holders = key_holders_in(head);
+  if (const auto end = head.rfind("\nreturn {"); end != head.npos && !holders.empty())
+    source.insert(end, "\n" + key_holders_line(holders));
+  return source;
 }
 
 result<std::string> handed_over_text(std::string source, const contracts::contract& present,
