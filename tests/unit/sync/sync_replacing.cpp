@@ -1,4 +1,5 @@
-// Which entries take over the effect of others (R7.9).
+// Which entries take over the effect of others (R7.9), or replace what a person has seen
+// (R4.6).
 #include "tools/sync/machines/entry.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -44,6 +45,26 @@ BOOST_AUTO_TEST_CASE(only_an_insert_that_directly_follows_its_delete_replaces_th
   BOOST_TEST_REQUIRE(found.size() == 1u);
   BOOST_TEST(found[0].first == 1u);
   BOOST_TEST(found[0].second == 4u);
+}
+
+BOOST_AUTO_TEST_CASE(a_long_value_that_a_person_has_seen_is_expected_by_its_digest) {
+  table.with_digest = {"a"};
+  const auto long_row = [](char letter) {
+    return row_image{{"t", "1"}, {{"a", std::string(150'000, letter)}, {"id", "1"}}};
+  };
+  auto kept = change(long_row('o'), long_row('n'));
+  auto from_seen = change(long_row('s'), long_row('n'));
+  kept.seen = long_row('s').values;
+  BOOST_TEST_REQUIRE(!build_steps({&kept}, {}).has_value());
+  BOOST_TEST_REQUIRE(!build_steps({&from_seen}, {}).has_value());
+
+  expect_seen_values({&kept});
+
+  const auto& expected = *kept.steps.at(0).expect.as<value_map>();
+  const auto* digest = find(expected, "sha256(a)");
+  BOOST_TEST_REQUIRE((digest != nullptr));
+  BOOST_TEST((*digest == *find(*from_seen.steps.at(0).expect.as<value_map>(), "sha256(a)")));
+  BOOST_TEST((find(expected, "a") == nullptr));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

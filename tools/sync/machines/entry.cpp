@@ -146,6 +146,9 @@ step adding_insert_step(const entry& change) {
   return store;
 }
 
+/// In a condition, this name stands for the digest of the field's value.
+std::string digest_name_of(const std::string& field) { return "sha256(" + field + ")"; }
+
 /// An operation has a limited size, and an update has each changed value twice: the old one is
 /// its condition. So a long old value is replaced by its digest, if its field allows that.
 /// Short ones stay readable for people.
@@ -159,7 +162,7 @@ void shorten_condition(const captured_table& table, step& change) {
     if (const auto* text = old.as<std::string>()) content = as_bytes(*text);
     if (content.size() <= max_value_bytes || !table.with_digest.contains(name)) continue;
     old = plain_sha256(content).hex();
-    name = "sha256(" + name + ")";
+    name = digest_name_of(name);
   }
   // A value_map must be sorted by name, and the new names can have broken that order.
   std::ranges::sort(*expected, {}, &value_map::value_type::first);
@@ -565,9 +568,13 @@ void expect_seen_values(const unit& entries) {
     // changing the others.
     if (sent.action == entry_action::store) {
       const auto* old = sent.expect.as<value_map>();
+      const auto was_expected = [&](const std::string& name) {
+        return old != nullptr
+               && (find(*old, name) != nullptr || find(*old, digest_name_of(name)) != nullptr);
+      };
       std::erase_if(expected, [&](const auto& field) {
         return find(*sent.arguments.as<value_map>(), field.first) == nullptr
-               && (old == nullptr || find(*old, field.first) == nullptr);
+               && !was_expected(field.first);
       });
     }
     // The person has seen the row before this transaction, whose earlier steps change it too.
@@ -580,6 +587,7 @@ void expect_seen_values(const unit& entries) {
       expect_counters_in(*earlier, expected);
     }
     sent.expect = or_present(std::move(expected));
+    if (change->table != nullptr) shorten_condition(*change->table, sent);
   }
 }
 
