@@ -272,6 +272,18 @@ a_widened_column_keeps_its_attributes() {
     where table_schema = database() and table_name = 'pages' and column_name = 'title'" 'varchar(9)|utf8mb4_bin|shown'
 }
 
+scenario a_column_that_gets_to_take_null_still_updates_itself mariadb
+a_column_that_gets_to_take_null_still_updates_itself() {
+  local clock='default current_timestamp(6) on update current_timestamp(6)'
+  share_with_partner "create table pages (id int primary key, edited datetime(6) not null $clock)"
+  db "alter table pages modify edited datetime(6) null $clock"
+  on 0 draft
+  change_contract propose app-2.lua
+  follow_advice
+  at_partner db_gives "select is_nullable, lower(column_default), extra like '%on update%' from information_schema.columns
+    where table_schema = database() and table_name = 'pages' and column_name = 'edited'" 'YES|current_timestamp(6)|1'
+}
+
 scenario rows_arrive_at_a_partner_that_has_migrated_first postgresql mariadb
 rows_arrive_at_a_partner_that_has_migrated_first() {
   share_pages

@@ -129,6 +129,23 @@ bool needs_value(const local_column& column) {
          && !column.is_generated;
 }
 
+/// The current time for a column of MariaDB or MySQL, which must have the precision of its
+/// type. Empty for a type that cannot take it.
+static sql_fragment current_time_for(const sql_fragment& type) {
+  const auto& text = type.text();
+  if (!text.starts_with("timestamp") && !text.starts_with("datetime")) return {};
+  const auto open = text.find('(');
+  if (open == text.npos) return "current_timestamp";
+  return "current_timestamp" + trusted_sql(text.substr(open, text.find(')') + 1 - open));
+}
+
+/// MariaDB's catalog has "current_timestamp(3)", and that of MySQL has it in capitals.
+static bool defaults_to_current_time(const local_column& column) {
+  const auto& text = column.default_sql.text();
+  const auto name = text.substr(0, text.find_last_not_of("()0123456") + 1);
+  return column.is_time() && (name == "current_timestamp" || name == "CURRENT_TIMESTAMP");
+}
+
 /// The statements with which a person can widen a column, or let it take NULL. `wider`: without
 /// a type if that stays. SQLite cannot change a column.
 static statements change_column(const dialect& sql, const local_table& table,
@@ -141,15 +158,24 @@ static statements change_column(const dialect& sql, const local_table& table,
     return {};
   // In MariaDB and MySQL, MODIFY replaces the whole definition of the column, so `attributes`
   // repeats what must stay. Only MariaDB's catalog shows each default as SQL that we can
-  // repeat. In MySQL we repeat only a constant.
+  // repeat. In MySQL we repeat only a constant, or the current time.
   const auto constant = constant_default(column);
   const bool is_sql = sql.traits.product == database::product::mariadb
                       && sql.is_safe_in_script(column.default_sql.text());
+  const auto now = current_time_for(type.empty() ? column.type : type);
   sql_fragment default_value;
   if (constant)
     default_value = sql.quoted(*constant);
+  else if (defaults_to_current_time(column))
+    default_value = now;
   else if (is_sql)
     default_value = column.default_sql;
+  // The application relies on all of the definition. If we cannot repeat a part, the person
+  // gets only the failed precondition, and writes the statement.
+  if (sql.traits.product != database::product::postgresql
+      && (column.is_generated || (column.updates_itself && now.empty())
+          || (!column.default_sql.empty() && default_value.empty())))
+    return {};
   const bool keeps_kind = type.empty() || wider.kind == column.kind;
   const sql_arguments arguments{
       {"table", table.sql_name},
@@ -167,6 +193,7 @@ static statements change_column(const dialect& sql, const local_table& table,
        (column.collation.empty() || !keeps_kind ? "" : " collate " + column.collation)
            + (column.is_nullable || needs_null ? sql_fragment() : " not null")
            + (default_value.empty() ? "" : " default " + default_value)
+           + (column.updates_itself ? " on update " + now : sql_fragment())
            + (column.is_serial ? " auto_increment" : sql_fragment())
            + (column.comment.empty() || !sql.is_safe_in_script(column.comment)
                   ? ""
