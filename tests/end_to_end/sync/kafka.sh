@@ -1054,6 +1054,33 @@ lost_blocks_wait_for_a_person() {
   out_satisfies 'map([.key, .op]) == [[1, "r"], [2, "r"], [1, "r"], [3, "r"], [2, null]]'
 }
 
+no_day_is_left() { [ "$(on_chain 'select count(*) from diary.days')" = 0 ]; }
+
+scenario a_row_that_retires_after_a_recovery_gets_no_tombstone sqlite
+a_row_that_retires_after_a_recovery_gets_no_tombstone() {
+  local id
+  start_mock mesh.{days,tally_sync}:1
+  echo 'return { contract = "diary", version = 1, tables = { days = {
+    key = {"day", "id"}, fields = { day = date, id = int64 }, read = {"anyone"}, store = {"anyone"} } } }' > one.lua
+  sed 's/version = 1/version = 2/; s/read = /retire = { by = "day", after_days = 400 }, &/' one.lua > two.lua
+  change_contract propose one.lua
+  echo '{"day":"2001-01-01","id":1}' | expect 0 "$tally" store - --format ndjson --table diary.days
+  publish diary.days=days
+  down && cp -a "$mesh/hq/data" earlier && up
+  for id in {1..20}; do put items "{\"id\":$id}"; done # the row will retire below the height of the first snapshot
+  once
+  down && rm -r "$mesh/hq/data" && mv earlier "$mesh/hq/data"
+  expect 0 "$tally" node recover prepare
+  expect 0 "$tally" node recover accept "$mesh/hq/hq.statement" --yes
+  up
+  change_contract propose two.lua
+  (within "$deadline_s" no_day_is_left) || fail 'the row does not retire'
+  on 0 discard --lost --yes
+  once
+  read_topic mesh.days
+  out_satisfies 'map([.key, .op]) == [[1, "r"], [1, "r"]]'
+}
+
 scenario a_standby_for_topics_waits_while_the_first_process_runs sqlite
 a_standby_for_topics_waits_while_the_first_process_runs() {
   share_topic 1

@@ -254,6 +254,11 @@ private:
     TALLYMESH_TRY(producer_, kafka::producer::open(*file_.kafka, owner_of(file_, chain_.self)));
     TALLYMESH_TRY(cursors_, read_cursors(file_, chain_.self, brokers_));
     TALLYMESH_TRY(recovery_, unseen_recovery(chain_.self, cursors_.recoveries));
+    // R1.6: a topic can have any row of the last block that was kept, and the new blocks can
+    // retire these below the height of its first snapshot.
+    if (recovery_)
+      for (auto& [topic, cursor] : cursors_.topics)
+        cursor.first_height = std::min(cursor.first_height, recovery_->kept_height);
     return {};
   }
 

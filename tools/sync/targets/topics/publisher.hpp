@@ -22,7 +22,7 @@ namespace tallymesh::tally::sync::publishing {
 struct topic_cursor {
   std::string table;
   std::int32_t partitions = 0; ///< at first. A key must stay in its partition, for compaction
-  std::uint64_t first_height = 0; ///< of the first snapshot
+  std::uint64_t first_height = 0; ///< of the first snapshot; a recovery can lower it
   std::string visibility;         ///< see table_schema
   std::string key_schema;         ///< a digest
   std::vector<file_column> columns;
