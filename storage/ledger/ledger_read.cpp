@@ -577,7 +577,9 @@ result<row_page> table_store::rows_at(std::string_view table, block_height heigh
     }
     walk_rows_since(tx, table, height, rest, [&](bytes_view key, const stored_row& now) {
       if (!after_key.empty() && std::ranges::equal(key, after_key)) return true;
-      const bool is_full = past.exceeds(page_bytes, max_bytes);
+      // Finding a retired key can load more of the archive than a page may use. A page must
+      // still visit one key, or it would have no cursor, and look like the end of the table.
+      const bool is_full = page_bytes > 0 && past.exceeds(page_bytes, max_bytes);
       auto then = is_full ? stored_row{} : past.row(key, now);
       // At `limit` we go on until we find one more row, so that the last page gets no cursor.
       // The cursor is the last key that we have visited, even if it had no row at that height.
@@ -679,7 +681,7 @@ result<history_page> table_store::history(std::string_view table, bytes_view key
     history_page page;
     std::size_t page_bytes = 0;
     for (; next.height != 0 && page.entries.size() < limit && page_bytes <= max_bytes
-           && !archive_read::is_full(tx);
+           && (page.entries.empty() || !archive_read::is_full(tx));
          next = page.entries.back().change.previous) {
       history_entry entry;
       const auto read = [&] { entry = read_history(tx, next); };
@@ -774,7 +776,8 @@ result<void> table_store::add_rows_at(std::string_view table, block_height heigh
                     {.from = after.empty() ? within.from : after, .to = within.to},
                     [&](bytes_view key, const stored_row& now) {
                       if (!after.empty() && std::ranges::equal(key, after)) return true;
-                      if (past.exceeds(page_bytes, max_bytes)) {
+                      // A step visits at least one key, so that it always advances.
+                      if (page_bytes > 0 && past.exceeds(page_bytes, max_bytes)) {
                         sum.done = false;
                         return false;
                       }

@@ -158,6 +158,39 @@ BOOST_AUTO_TEST_CASE(archived_history_reads_as_before) {
   BOOST_TEST(archived.batches->descend(tips.back(), 0, SIZE_MAX, SIZE_MAX)->size() == height());
 }
 
+BOOST_AUTO_TEST_CASE(a_read_of_the_past_passes_a_row_that_retired_in_a_huge_block) {
+  const std::string calls = "calls.usage";
+  std::vector<ledger_script::step> first{{calls, "a", "retires"}, {calls, "b", "stays"}},
+      huge{{calls, "a", std::nullopt, retirement::begins_range}};
+  for (int i = 0; i < 90; ++i) { // more than a page may load from the archive
+    std::string noise(200'000, 'x');
+    std::generate(noise.begin() + 1, noise.end(), [&] { return static_cast<char>(random()); });
+    first.push_back({"calls.bulk", std::to_string(i), "x"});
+    huge.push_back({"calls.bulk", std::to_string(i), std::move(noise)});
+  }
+  add(first);
+  const auto before = height();
+  add(huge);
+  add_random(220);
+  BOOST_TEST_REQUIRE(archived.work().height > before);
+
+  const auto& tables = archived.chain->tables;
+  std::string listed;
+  bytes after_key;
+  do {
+    const auto page = tables.rows_at(calls, before, after_key, 3000).value();
+    for (const auto& each : page.rows)
+      listed += as_text(each.key);
+    after_key = page.next;
+  } while (!after_key.empty());
+  table_sum_at sum;
+  for (int step = 0; step < 3 && !sum.done; ++step)
+    tables.add_rows_at(calls, before, sum, 3000).value();
+
+  BOOST_TEST(listed == "ab");
+  BOOST_TEST((sum.done && sum.records == 2));
+}
+
 BOOST_AUTO_TEST_CASE(young_blocks_stay_live) {
   BOOST_TEST(archived.work(day_ms).segments == 0u);
 }

@@ -95,6 +95,7 @@ public:
     std::string table;
     std::string key;
     std::optional<std::string> after;
+    retirement retires = retirement::none;
   };
 
   explicit ledger_script(signing_domain domain = test_domain()) {
@@ -165,6 +166,7 @@ private:
     if (known.row) change.before = raw(*known.row);
     if (write.after) change.after = raw(*write.after);
     change.position = position;
+    change.retires = write.retires;
     change.previous = known.last;
     const change_place here{done.height, static_cast<std::uint32_t>(done.changes.size())};
     change.created = known.row ? known.created : here;

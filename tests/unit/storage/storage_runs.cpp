@@ -55,7 +55,7 @@ public:
   }
 
   ledger_commit commit(const std::vector<step>& steps) {
-    for (const auto& [in, key, after] : steps)
+    for (const auto& [in, key, after, retires] : steps)
       after ? void(rows[key] = *after) : void(rows.erase(key));
     return script_.next(steps);
   }
