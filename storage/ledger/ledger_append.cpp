@@ -484,7 +484,8 @@ bytes to_value(bytes_view name, const table_record& table) {
 table_record new_table(const transaction& tx, std::size_t added) {
   // Numbers begin at 1. No record of a table is ever removed, so the next one is free.
   const auto number = tx.entries(tables) + added + 1;
-  if (number > UINT16_MAX) fail(errc::too_large, "ledger: more than 65535 tables");
+  // The number FFFF is not used, because `above` needs a key after all those of a table.
+  if (number >= UINT16_MAX) fail(errc::too_large, "ledger: more than 65534 tables");
   return {static_cast<std::uint16_t>(number)};
 }
 
