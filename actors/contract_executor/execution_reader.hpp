@@ -1,5 +1,5 @@
 // Reads results for peers that cannot execute a block because arguments in it were erased
-// (S17.5). It keeps the last one, because peers fetch it in parts. One thread.
+// (S17.5). It keeps a result while a peer fetches it in parts. One thread.
 #pragma once
 
 #include "actors/machines/contract_executor/execution_fetch.hpp"
@@ -14,6 +14,7 @@ public:
 
 private:
   block_height height_ = 0;
+  block_height unreadable_through_ = 0, erased_through_ = 0; ///< of the ledger, at the read
   digest execution_;
   std::uint32_t erased_ = 0;
   bytes encoded_;

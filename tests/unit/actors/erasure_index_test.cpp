@@ -1,8 +1,10 @@
 // The rows that operations name, by which an erasure finds their values.
 #include "actors/contract_executor/erasure_index.hpp"
 
+#include "actors/contract_executor/execution_reader.hpp"
 #include "contracts/rows/row.hpp"
 #include "tests/unit/actors/five_nodes.hpp"
+#include "tests/unit/storage/storage_fixture.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -62,6 +64,33 @@ BOOST_AUTO_TEST_CASE(a_fetched_block_keeps_no_digest_of_a_key_that_only_erased_a
 
   BOOST_TEST(!is_indexed(1));
   BOOST_TEST(is_indexed(2));
+}
+
+BOOST_AUTO_TEST_CASE(a_result_that_a_peer_is_fetching_loses_an_erased_value) {
+  namespace testing = storage::testing;
+  const testing::temporary_directory home;
+  const auto chain = storage::ledger::open(home / "ledger", testing::test_domain()).value();
+  const std::string table = "shop.items";
+  testing::ledger_script script;
+  std::vector<testing::ledger_script::step> steps{{table, "ann", "secret"}};
+  for (int i = 0; i < 6; ++i) // so that the result has two parts
+    steps.push_back({table, std::to_string(i), std::string(200'000, 'x')});
+  testing::require_ok(chain->append(std::vector{script.next(steps)}));
+  contract_executor::execution_reader reader;
+  const auto serves_secret = [&] {
+    const auto answer = reader.read(*chain, fetch_execution{1, 0}).value();
+    return as_text(answer.part).find("secret") != std::string_view::npos;
+  };
+  BOOST_TEST_REQUIRE(serves_secret());
+
+  testing::require_ok(chain->append(std::vector{script.next({{table, "ann", std::nullopt}})}));
+  const std::vector<storage::history_cursor> rows{
+      {table, testing::ledger_script::raw("ann"), {2, 0}}};
+  for (auto rest = rows; !rest.empty();)
+    rest = chain->erasures.erase_histories(rest, 1).value().rest;
+  chain->erasures.set_erased_through(2, rows).value();
+
+  BOOST_TEST(!serves_secret());
 }
 
 BOOST_AUTO_TEST_SUITE_END()
