@@ -172,6 +172,8 @@ std::vector<effect> machine::handle(const event& happened) {
   if (!halted_) {
     std::visit([this](const auto& payload) { on(payload); }, happened.payload);
     advance();
+  } else if (std::holds_alternative<started>(happened.payload)) {
+    emit(*halted_); // found while loading the vote log
   }
   return std::move(out_);
 }
@@ -797,8 +799,8 @@ void machine::cast(item_kind kind, view_number view, const digest& block,
 
 void machine::halt(std::string reason) {
   if (halted_) return;
-  halted_ = true;
-  emit(halted{std::move(reason)});
+  halted_ = halted{std::move(reason)};
+  emit(*halted_);
 }
 
 /// S16.4: stops voting if `item` is signed by this node but missing in its vote log. Everything
@@ -1785,7 +1787,7 @@ snapshot machine::take_snapshot() const {
   snapshot.leader = settings_.nodes.leader(frontier_);
   snapshot.pending = work_since_ms_.has_value();
   snapshot.observing = observe_only_;
-  snapshot.halted = halted_;
+  snapshot.halted = halted_.has_value();
   snapshot.claimed_height = claimed_height();
   snapshot.catching_up = snapshot.claimed_height > final_height() + near_gap;
   snapshot.views_given_up = slow_views_;

@@ -559,7 +559,8 @@ private:
   /// Evidence in final blocks since the start, as far as it could be observed again. It is not
   /// stored: repeating it once after a restart is cheaper.
   std::set<offence> evidence_on_chain_;
-  bool observe_only_ = false, halted_ = false;
+  bool observe_only_ = false;
+  std::optional<halted> halted_;
   std::optional<stop_voting> stopped_; ///< why, if it happened since the start (S16.4)
 };
 

@@ -502,6 +502,23 @@ BOOST_AUTO_TEST_CASE(s10_a_view_both_nullified_and_finalized_stops_the_node) {
   BOOST_TEST(node.last.empty()); // a halted node sends nothing
 }
 
+BOOST_AUTO_TEST_CASE(s10_a_contradiction_in_the_vote_log_is_reported_at_the_start) {
+  subject node(not_first_leader);
+  const auto block = block_after(node.genesis, 1, {tip_of(0, 1)});
+  const std::vector<record> stored{certified(item_kind::nullify, 1),
+                                   certified(item_kind::finalize, 1, block->id)};
+  settings chosen;
+  chosen.nodes = nodes;
+  chosen.keys = keyed(node.self);
+  node.it.emplace(chosen, recovered{node.tip(), stored});
+
+  const auto reported = node.tell(started{}).effects<halted>();
+
+  BOOST_TEST_REQUIRE(reported.size() == 1u);
+  BOOST_TEST(reported[0].reason.starts_with("view 1"));
+  BOOST_TEST(node.after_ms(1).last.empty());
+}
+
 BOOST_AUTO_TEST_CASE(s11_without_work_there_are_no_votes_no_proposals_and_nothing_is_stored) {
   subject node(first_leader);
   for (int second = 0; second < 60; ++second) {
