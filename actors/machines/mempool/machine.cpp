@@ -132,7 +132,11 @@ void machine::take_over(machine&& old) {
   courier_.epoch_began();
   // S30.6: before a recovery no voter had a lane, so each may still be forwarding a batch. A
   // node creates no batch while its courier is busy, so all could wait for each other.
-  if (settings_.follows_recovery) courier_.give_up();
+  if (settings_.follows_recovery && courier_.is_busy()) {
+    courier_.give_up();
+    // The queue can hold the rest of a request whose first part was in that batch.
+    submitted_.refuse_queued(admission::overloaded);
+  }
   // `submitted_` knows own batches by number, and resealed batches can have other numbers. So
   // it forgets them all. If a client now repeats one of their operations, it is ordered twice,
   // but executed only once.

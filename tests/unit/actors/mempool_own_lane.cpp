@@ -526,6 +526,20 @@ BOOST_AUTO_TEST_CASE(s31_a_full_forwarded_batch_has_one_signature_and_stays_in_o
   BOOST_TEST(voter.disk.begin()->second->header().signatures == 1u);
 }
 
+BOOST_AUTO_TEST_CASE(s30_6_a_request_is_refused_if_a_recovery_gives_up_its_first_part) {
+  subject observer(4, 9);
+  observer.submit(operations_from(0, 3000)); // more than one forwarded batch
+  observer.chosen.follows_recovery = true;
+  auto next = std::make_unique<machine>(observer.chosen, recovered{empty_cut(4), {}});
+  next->take_over(std::move(*observer.here));
+  observer.here = std::move(next);
+
+  const auto effects = observer.handle(peer_up{0});
+
+  BOOST_TEST(sent<carry_request>(effects).empty());
+  BOOST_TEST(observer.verdicts(effects).at(0) == admission::overloaded);
+}
+
 BOOST_AUTO_TEST_CASE(s31_a_voter_carries_only_what_the_sender_vouches_for) {
   subject voter(4);
   voter.hear(9, carry_request{{operation_of(1)}}); // would be executed in the voter's name
