@@ -142,6 +142,10 @@ result<void, refusal> change_statement(transaction& tx, const statement_change& 
   const auto disputed = row.number("disputed") + change.disputed;
   const auto entries = row.number("entries") + change.entries;
   const auto revision = row.number("revision") + 1;
+  // A correction stays in its period, but can name other parties than the disputed entry. They
+  // may have agreed on their statement already.
+  if (a_said == "confirmed" && b_said == "confirmed")
+    return refuse(outcome::period_closed, change.period);
   TALLYMESH_TRY(const auto owed, add(in_order ? a_owes : b_owes, change.units, "amount"));
   // A party's dispute stays visible until no disputed entry is left.
   const auto next_status = [&](std::string_view previous, const std::string& party) {

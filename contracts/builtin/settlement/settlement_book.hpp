@@ -70,8 +70,8 @@ struct statement_change {
   std::string disputed_by;     ///< a party; empty: both sides must confirm again
   bool in_open_period = false; ///< false: unknown
 };
-/// Updates the statement and, in a closed period, positions and payments. Refusal:
-/// out_of_range.
+/// Updates the statement and, in a closed period, positions and payments. Refusals:
+/// out_of_range, period_closed (both parties have confirmed the statement).
 result<void, refusal> change_statement(transaction& tx, const statement_change& change);
 /// Once both parties have confirmed a statement, it cannot change any more.
 bool is_agreed(const value_map& statement);

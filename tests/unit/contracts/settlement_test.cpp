@@ -429,6 +429,26 @@ BOOST_AUTO_TEST_CASE(a_payer_cannot_lower_its_debt_by_disputing_it) {
   BOOST_TEST(balance("east") == 3);
 }
 
+BOOST_AUTO_TEST_CASE(a_correction_cannot_change_a_statement_that_both_parties_have_confirmed) {
+  pay("coop", "hq", 500);
+  pay("coop", "east", 200);
+  close();
+  must(confirm("coop", "east"));
+  must(confirm("east", "coop"));
+  must(dispute("hq", "coop", 1));
+  const auto agreed = statement("coop", "east");
+  const auto correct = [&](const std::string& to) {
+    return settle_action("coop", "transfer",
+                         {{"to", to}, {"amount", cents(1)}, {"corrects", n(1)}});
+  };
+
+  BOOST_TEST(why(correct("east")) == outcome::period_closed);
+
+  BOOST_TEST((statement("coop", "east") == agreed));
+  BOOST_TEST(balance("east") == 200);
+  must(correct("hq"));
+}
+
 BOOST_AUTO_TEST_CASE(a_payer_cannot_lower_its_debt_by_settling_the_row_again) {
   must(settle("hq", "coop", 500, "A1"));
   must(dispute("hq", "hq", 1));
