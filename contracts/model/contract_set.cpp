@@ -156,15 +156,14 @@ static std::optional<std::string> beyond_rights(const contract_set& rules,
       const bool writes = can_write
                           && (is_running || may_store(table, code) || may_delete(table, code)
                               || may_erase(table, code) || may_distribute(table, code));
-      // Whether the code can learn what this list protects, although the account is not in it.
       // Code that writes a table learns about it without any right to read.
-      const auto only_for_code = [&](const std::vector<grantee>& list) {
-        return (is_running || writes || covered(list, code)) && !covered(list, account);
-      };
-      if (only_for_code(table.readers)) return table.full_name;
-      if (!is_running && !writes && !may_read(table, code)) continue;
+      const bool learns_all = is_running || writes;
+      if (!learns_all && !may_read(table, code)) continue;
+      // To be among the readers is not enough: the account's scopes must allow the read, too.
+      if (!may_read(table, account)) return table.full_name;
       for (const auto& [field, list] : table.hidden)
-        if (only_for_code(list)) return table.full_name + "." + table.fields[field].name;
+        if ((learns_all || covered(list, code)) && !covered(list, account))
+          return table.full_name + "." + table.fields[field].name;
       if (!writes) continue;
       // Refused deletes and stores reveal whether references and referenced rows exist.
       for (const auto& each : rules.referrers(table))

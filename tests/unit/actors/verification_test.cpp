@@ -68,6 +68,7 @@ struct idle_node {
     contracts::mesh_facts mesh{{{"hq", contracts::tier::level1}}};
     mesh.put_account(0, "clerk", {.is_admin = true});
     mesh.put_account(0, "guest", {.granted = contracts::scope_set::all()});
+    mesh.put_account(0, "outsider", {.granted = {{contracts::permission::write, "mesh"}}});
     return mesh;
   }
 
@@ -285,6 +286,17 @@ BOOST_AUTO_TEST_CASE(verification_reveals_nothing_that_the_proposer_may_not_read
   const node_with_card open(cards(1, "", ""));
   BOOST_TEST(open.verify(cards(2, leaking_check, ""), verification_gas, "guest@hq").text(500)
              == "people.cards row ann does not fit: check_failed (4711)");
+}
+
+BOOST_AUTO_TEST_CASE(a_candidate_is_not_tried_on_rows_outside_the_scopes_of_its_proposer) {
+  const node_with_card at(cards(1, "", ""));
+  const auto guess = cards(2, "check = function(row) return row.pin ~= '4711' end", "");
+  BOOST_TEST_REQUIRE(!at.verify(guess, verification_gas, "guest@hq").good);
+
+  const auto found = at.verify(guess, verification_gas, "outsider@hq");
+
+  BOOST_TEST(found.good);
+  BOOST_TEST(found.text(500).starts_with("existing rows not checked"));
 }
 
 BOOST_AUTO_TEST_CASE(verification_does_not_reveal_what_a_called_contract_returns) {
