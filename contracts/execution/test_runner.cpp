@@ -4,6 +4,7 @@
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/engine.hpp"
 #include "contracts/execution/transaction_host.hpp"
+#include "contracts/lua/program_values.hpp"
 #include "contracts/model/table_change.hpp"
 #include "contracts/rows/dates.hpp"
 #include "contracts/rows/memory_source.hpp"
@@ -123,7 +124,7 @@ public:
                            const value_map& given) override {
     if (below_.size_bytes() > max_test_rows_bytes)
       return {.why = outcome::out_of_memory, .detail = "rows", .returned = {}};
-    auto params = given;
+    auto params = with_declared_bytes(contract, action, given);
     if (const auto done = encrypt(contract, action, params); !done)
       return {.why = done.error().why,
               .detail = done.error().detail,
@@ -193,6 +194,27 @@ public:
   }
 
 private:
+  /// Lua cannot tell bytes from text, so the declarations decide.
+  value_map with_declared_bytes(std::string_view contract, std::string_view action,
+                                value_map arguments) const {
+    if (action != transaction_action)
+      return arguments_as_declared(rules_->find_contract(contract), action,
+                                   std::move(arguments));
+    for (auto& [name, content] : arguments) {
+      auto* steps = name == "steps" ? content.as<value_list>() : nullptr;
+      if (steps == nullptr) continue;
+      for (auto& each : *steps) {
+        auto* step = each.as<value_list>(); // see make_step
+        auto* given =
+            step != nullptr && step->size() == 3 ? step->back().as<value_map>() : nullptr;
+        if (given == nullptr) continue;
+        *given = arguments_as_declared(rules_->find_contract((*step)[0].to_text()),
+                                       (*step)[1].to_text(), std::move(*given));
+      }
+    }
+    return arguments;
+  }
+
   /// Tests give and get clear values, like clients. Key and salt are fixed, so that tests are
   /// repeatable, and equal values have equal ciphertexts.
   result<void, refusal> encrypt(std::string_view contract, std::string_view action,

@@ -1,5 +1,6 @@
 #include "contracts/execution/transaction_host.hpp"
 
+#include "contracts/lua/program_values.hpp"
 #include "messages/encoding/encoding.hpp"
 #include "messages/results/action_result.hpp"
 #include <algorithm>
@@ -57,6 +58,9 @@ transaction_host::visible(const table& table, std::vector<value_map> rows) const
 }
 
 // --- reads
+//
+// Lua cannot tell bytes from text, and a program knows only its own declarations. So what it
+// gives for the tables and actions of other contracts is converted here (`as_declared`).
 
 static void note_key_read(transaction& tx, const table& table,
                           const result<bytes, refusal>& key) {
@@ -72,8 +76,9 @@ static void note_rows_read(transaction& tx, const table& table,
 }
 
 result<std::optional<shared_bytes>, refusal> transaction_host::get(std::string_view table,
-                                                                   const value_list& key) {
+                                                                   const value_list& given) {
   TALLYMESH_TRY(const auto definition, readable_table(table));
+  const auto key = as_declared(definition, given);
   auto found = tx_.get_encoded(*definition, key);
   if (found && *found) note_key_read(tx_, *definition, key_of(*definition, key));
   if (!found || !*found || definition->hidden.empty() || is_own(*definition)) return found;
@@ -93,8 +98,8 @@ result<std::vector<value_map>, refusal>
 transaction_host::find(std::string_view table, const value_map& where, page requested) {
   TALLYMESH_TRY(const auto definition, readable_table(table));
   const auto actor = reading_actor();
-  TALLYMESH_TRY(const auto choice,
-                index_for(*definition, where, is_own(*definition) ? nullptr : &actor));
+  TALLYMESH_TRY(const auto choice, index_for(*definition, as_declared(definition, where),
+                                             is_own(*definition) ? nullptr : &actor));
   TALLYMESH_CHECK(tx_.charge(run_searches_gas));
   TALLYMESH_TRY(auto rows, choice.index
                                ? tx_.find(definition->full_name, *choice.index, choice.prefix,
@@ -110,8 +115,10 @@ result<std::vector<value_map>, refusal> transaction_host::range(std::string_view
                                                                 const value_list& to,
                                                                 page requested) {
   TALLYMESH_TRY(const auto definition, readable_table(table));
-  TALLYMESH_TRY(auto first, transaction::encode_prefix(*definition, definition->key, from));
-  TALLYMESH_TRY(auto last, transaction::encode_prefix(*definition, definition->key, to));
+  TALLYMESH_TRY(auto first, transaction::encode_prefix(*definition, definition->key,
+                                                       as_declared(definition, from)));
+  TALLYMESH_TRY(auto last, transaction::encode_prefix(*definition, definition->key,
+                                                      as_declared(definition, to)));
   // `to` is inclusive, and can have only the first values of a key. So the range ends after the
   // last key that begins with it.
   const key_range run{std::move(first), keys_with(std::move(last)).to, requested.descending};
@@ -197,7 +204,13 @@ result<void, refusal> transaction_host::settle(const value_map& fields) {
   TALLYMESH_CHECK(tx_.charge(prices.byte * std::min(word, running_.source.size())));
   if (word == std::string::npos) return refuse(outcome::forbidden, "settle");
   const transaction::on_behalf_of scope(tx_, running_.declared.name);
-  return native().settle_for(tx_, running_.declared.name, fields);
+  const auto* name = tallymesh::find(fields, "table");
+  const auto* text = name == nullptr ? nullptr : name->as<std::string>();
+  const table* settled = nullptr;
+  if (text != nullptr)
+    if (const auto found = local_table(*text)) settled = *found;
+  return native().settle_for(tx_, running_.declared.name,
+                             row_arguments_as_declared(settled, fields));
 }
 
 result<void, refusal> transaction_host::distribute(std::string_view table,
@@ -216,7 +229,9 @@ result<value, refusal> transaction_host::call(std::string_view contract,
                                               std::string_view action,
                                               const value_map& params) {
   const transaction::on_behalf_of scope(tx_, running_.declared.name);
-  return engine_.call(tx_, contract, action, params);
+  return engine_.call(
+      tx_, contract, action,
+      arguments_as_declared(tx_.rules().find_contract(contract), action, params));
 }
 
 } // namespace tallymesh::contracts

@@ -28,7 +28,7 @@ public:
   run_facts facts() const override;
 
   result<std::optional<shared_bytes>, refusal> get(std::string_view table,
-                                                   const value_list& key) override;
+                                                   const value_list& given) override;
   result<std::vector<value_map>, refusal> find(std::string_view table, const value_map& where,
                                                page requested) override;
   result<std::vector<value_map>, refusal> range(std::string_view table, const value_list& from,

@@ -14,7 +14,10 @@ run_in_progress& run_of(lua_State* lua) {
 }
 
 const table* own_table(lua_State* lua, std::string_view name) {
-  return run_of(lua).declared->find_table(name);
+  const auto& running = *run_of(lua).declared;
+  if (name.starts_with(running.name) && name.substr(running.name.size()).starts_with('.'))
+    name.remove_prefix(running.name.size() + 1);
+  return running.find_table(name);
 }
 
 // --- arguments

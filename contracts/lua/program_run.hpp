@@ -28,7 +28,7 @@ bool is_code(std::string_view raw);
 void push_context(lua_State* lua);
 void push_test_tool(lua_State* lua);
 
-/// The contract's table with this name, or null.
+/// The contract's table with this short or full name, or null.
 const table* own_table(lua_State* lua, std::string_view name);
 /// The last argument of a listing: { limit = 10, descending = true }.
 struct listing {

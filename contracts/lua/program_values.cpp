@@ -275,9 +275,26 @@ value_list key_arguments(lua_State* lua, int number) {
 
 // --- bytes
 
+static void make_bytes_of(const field& type, value& given);
+
+static void make_bytes_among(const std::vector<field>& types, value_map& members) {
+  for (const auto& type : types) {
+    if (type.kind != field_kind::bytes && !type.is_nested()) continue;
+    const auto at =
+        std::ranges::lower_bound(members, type.name, {}, &value_map::value_type::first);
+    if (at != members.end() && at->first == type.name) make_bytes_of(type, at->second);
+  }
+}
+
 static void make_bytes_of(const field& type, value& given) {
-  if (const auto* text = given.as<std::string>(); text && type.kind == field_kind::bytes)
+  if (const auto* text = given.as<std::string>(); text && type.kind == field_kind::bytes) {
     given = bytes_of(*text);
+  } else if (auto* list = given.as<value_list>(); list && type.kind == field_kind::list) {
+    for (auto& each : *list)
+      make_bytes_of(type.members.front(), each);
+  } else if (auto* record = given.as<value_map>(); record && type.kind == field_kind::record) {
+    make_bytes_among(type.members, *record);
+  }
 }
 
 value_map as_declared(const table* table, value_map row) {
@@ -291,6 +308,33 @@ value_list as_declared(const table* table, value_list key) {
   for (std::size_t i = 0; table != nullptr && i < std::min(key.size(), table->key.size()); ++i)
     make_bytes_of(table->fields[table->key[i]], key[i]);
   return key;
+}
+
+value_map row_arguments_as_declared(const table* table, value_map arguments) {
+  if (table == nullptr) return arguments;
+  for (auto& [name, each] : arguments) {
+    if (auto* row = each.as<value_map>(); row && (name == "row" || name == "expect"))
+      *row = as_declared(table, std::move(*row));
+    if (name != "key") continue;
+    if (auto* key = each.as<value_list>())
+      *key = as_declared(table, std::move(*key));
+    else
+      make_bytes_of(table->fields[table->key.front()], each);
+  }
+  return arguments;
+}
+
+value_map arguments_as_declared(const contract* called, std::string_view action_name,
+                                value_map arguments) {
+  if (called == nullptr) return arguments;
+  if (const auto* declared = called->find_action(action_name)) {
+    make_bytes_among(declared->params, arguments);
+    return arguments;
+  }
+  const auto* name = find(arguments, "table");
+  const auto* text = name == nullptr ? nullptr : name->as<std::string>();
+  const auto* table = text == nullptr ? nullptr : called->find_table(*text);
+  return row_arguments_as_declared(table, std::move(arguments));
 }
 
 } // namespace tallymesh::contracts

@@ -29,5 +29,10 @@ value_list key_arguments(lua_State* lua, int number);
 /// Converts strings to bytes where the table declares bytes. Does nothing if `table` is null.
 value_map as_declared(const table* table, value_map row);
 value_list as_declared(const table* table, value_list key);
+/// The same for the members `row`, `expect` and `key` of arguments that name a row of `table`.
+value_map row_arguments_as_declared(const table* table, value_map arguments);
+/// The same for the arguments of a declared or native action. `called` can be null.
+value_map arguments_as_declared(const contract* called, std::string_view action_name,
+                                value_map arguments);
 
 } // namespace tallymesh::contracts

@@ -1,6 +1,7 @@
 // Actions of contracts in the executor: rights, parameters, changes, and identical results on
 // every node.
 #include "actors/machines/contract_executor/machine.hpp"
+#include "contracts/execution/test_runner.hpp"
 #include "contracts/rows/memory_source.hpp"
 #include "messages/encoding/encoding.hpp"
 #include "messages/results/action_result.hpp"
@@ -218,6 +219,35 @@ BOOST_AUTO_TEST_CASE(the_receipt_of_an_action_shows_its_changes_and_events) {
   const auto again = call("orders", "accept", map_of({{"order_id", "a1"}}));
   BOOST_TEST(outcome_text(again) == "refused_by_contract not_new");
   BOOST_TEST(again.gas > 0u);
+}
+
+BOOST_AUTO_TEST_CASE(bytes_that_are_valid_text_reach_other_contracts_as_bytes) {
+  const auto vault = entry(R"lua(return { contract = "vault", version = 1,
+    tables = { blobs = { key = {"hash"}, fields = { hash = bytes{max=8} },
+                         read = {"level1", "contract:courier"}, store = {"contract:courier"} } },
+    actions = { add = { may = {"anyone"}, params = { hash = bytes{max=8} },
+      run = function(ctx, p) ctx.store("blobs", { hash = p.hash }) end } } })lua");
+  constexpr char courier[] = R"lua(return { contract = "courier", version = 1,
+    tables = { notes = { key = {"id"}, fields = { id = bytes{max=8} } } },
+    actions = { go = { may = {"anyone"}, params = { hash = bytes{max=8} },
+      run = function(ctx, p)
+        ctx.store("courier.notes", { id = p.hash })
+        ctx.call("vault", "add", { hash = p.hash })
+        ctx.call("vault", "store", { table = "blobs", row = { hash = "d" } })
+        ctx.require(ctx.get("vault.blobs", "a"), "not_found")
+        return #ctx.range("vault.blobs", "a", "d") + #ctx.find("vault.blobs", { hash = "b" })
+      end } },
+    tests = { passes = function(t)
+      t.call("vault", "add", { hash = "a" })
+      t.transaction({ { contract = "vault", action = "add", arguments = { hash = "b" } } })
+      t.equal(t.run("go", { hash = "c" }), 5)
+    end } })lua";
+  const auto tests = contracts::test_runner::make(courier, "courier.lua", {vault});
+  if (!tests) BOOST_FAIL(tests.error().context);
+
+  const auto ended = (*tests)->run("passes");
+
+  BOOST_TEST(ended.ok(), ended.text);
 }
 
 BOOST_AUTO_TEST_CASE(lists_are_in_the_order_of_keys_and_indexes) {
