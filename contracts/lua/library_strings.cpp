@@ -1,5 +1,6 @@
 // The string library: charges gas and does not depend on the locale.
 #include "contracts/lua/library.hpp"
+#include "contracts/lua/loading/constructors.hpp"
 #include "contracts/lua/pattern.hpp"
 #include "contracts/lua/sandbox.hpp"
 #include "contracts/lua/vm_gas.hpp"
@@ -259,9 +260,11 @@ static std::string formatted(lua_State* lua, const directive& directive, int arg
     return padded(directive, "", std::string(1, static_cast<char>(code)), /*zeros=*/false);
   }
   case 's': {
-    auto text = text_of(lua, argument);
-    if (directive.precision && text.size() > *directive.precision)
-      text.resize(*directive.precision);
+    // Only the output is charged, so a long string must be cut before it is copied.
+    const auto max_bytes = directive.precision.value_or(std::string::npos);
+    auto text = lua_type(lua, argument) == LUA_TSTRING
+                    ? std::string(text_at(lua, argument).substr(0, max_bytes))
+                    : text_of(lua, argument).substr(0, max_bytes);
     return padded(directive, "", std::move(text), /*zeros=*/false);
   }
   default:

@@ -673,6 +673,7 @@ BOOST_AUTO_TEST_CASE(of_lua_actions) {
       {"local x", repeated("x = 1234567890123 .. '' ", 20)},
       {"", "local t = { {}, {}, {}, {} }"},
       {"", "('%5d %s'):format(1, 'x')"},
+      {strings("900000"), "('%.1s%.1s%.1s%.1s'):format(a, b, c, a)"},
       {"local d = decimal('1.25')", "d:div(3, 4, 'half_up') tostring(d)"},
       {"", "datetime(1700000000000)"},
       {"", "pcall(error)"},
