@@ -149,8 +149,8 @@ std::uint32_t transaction::changes() const {
 /// Mixes the salt of a row into the secret for `salt_for`. `found` must be as it is stored,
 /// with the salt at its end. We add, because a row that is read twice would cancel out of a
 /// XOR.
-void transaction::add_to_secret(const table& table, const held_row& found) {
-  if (!table.is_salted || !found.row || found.row->size() < sizeof(content_salt)) return;
+void transaction::add_to_secret(const held_row& found) {
+  if (!found.row || found.row->size() < sizeof(content_salt)) return;
   const auto [low, high] = words_of(found.row->end() - sizeof(content_salt));
   secret_[0] += low;
   secret_[1] += high;
@@ -224,7 +224,7 @@ result<held_row, refusal> transaction::held(const table& table, const bytes& key
   TALLYMESH_CHECK(charge(prices.look_up));
   auto found = over_.row(table.full_name, key, below_);
   note_if_erasable(table, key, found);
-  add_to_secret(table, found);
+  add_to_secret(found);
   TALLYMESH_CHECK(charge_size(found));
   if (table.change) TALLYMESH_CHECK(make_present(table, key, found));
   return found;
@@ -256,7 +256,7 @@ result<transaction::opened_row, refusal> transaction::opened(const table& table,
   opened_row row{&table, std::move(key), {}, {}};
   row.before = over_.locate_row(table.full_name, row.key, below_, row.at);
   note_if_erasable(table, row.key, row.before);
-  add_to_secret(table, row.before);
+  add_to_secret(row.before);
   TALLYMESH_CHECK(charge_size(row.before));
   if (table.change) TALLYMESH_CHECK(make_present(table, row.key, row.before));
   return row;
@@ -297,7 +297,7 @@ transaction::scan(const table& table, const key_range& range, std::size_t limit)
     const auto size = held.row ? held.row->size() : 0;
     paid = charge(prices.visited + prices.byte * size);
     if (!paid) return false;
-    add_to_secret(table, held);
+    add_to_secret(held);
     if (held.row) found.push_back({to_bytes(key), held});
     return found.size() < limit;
   });
@@ -580,7 +580,7 @@ result<void, refusal> transaction::write(const table& table, bytes key, held_row
     before = over_.row(table.full_name, key, below_);
     TALLYMESH_TRY(of_other_version, other_entries_moved(*table.change, key, before, after));
   }
-  if (after && table.is_salted) after = salted(*after);
+  if (after) after = salted(*after);
   const auto size =
       key.size() + (before.row ? before.row->size() : 0) + (after ? after->size() : 0);
   TALLYMESH_CHECK(
@@ -623,8 +623,7 @@ result<bool, refusal> transaction::put(const table& to, given_row row, same_valu
 /// recorded under its identity. If the insert made a new row, it could fill these fields again.
 /// So a row that is deleted and stored within one transaction stays the same row.
 ///
-/// That does not hold if the row has left for a new key, and took its identity along. `put`
-/// calls this only for tables whose rows can be erased (`is_salted`).
+/// That does not hold if the row has left for a new key, and took its identity along.
 std::optional<change_place> transaction::identity_at(const held_row& found) const {
   if (found.row) return found.created;
   const auto [height, index] = found.last_change;
@@ -668,7 +667,7 @@ static result<void, refusal> check_required(const table& table, const held_row& 
 }
 
 result<bool, refusal> transaction::put(opened_row at, given_row row, same_values then) {
-  const auto identity = at.definition->is_salted ? identity_at(at.before) : std::nullopt;
+  const auto identity = identity_at(at.before);
   return put_as(identity, std::move(at), row, then);
 }
 

@@ -409,7 +409,7 @@ public:
 private:
   result<opened_row, refusal> opened(const table& table, bytes key);
   result<void, refusal> charge_size(const held_row& found);
-  void add_to_secret(const table& table, const held_row& found);
+  void add_to_secret(const held_row& found);
   shared_bytes salted(bytes_view row) const;
   /// Remembers the key for `has_sought_erased_row`, if its row can have lost values.
   void note_if_erasable(const table& table, const bytes& key, const held_row& found);

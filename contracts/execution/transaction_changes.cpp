@@ -45,7 +45,7 @@ transaction::stored_rows(const table& table, bytes from, std::size_t limit) {
   over_.rows(table.full_name, {std::move(from), {}}, below_,
              [&](bytes_view key, const held_row& stored) {
                gas += prices.visited + prices.byte * (stored.row ? stored.row->size() : 0);
-               add_to_secret(table, stored);
+               add_to_secret(stored);
                found.push_back({to_bytes(key), stored});
                return found.size() < limit;
              });

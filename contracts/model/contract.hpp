@@ -235,7 +235,6 @@ struct table {
   std::uint32_t migrates_from = 0; ///< the version whose rows its `migrate` converts; 0: none
   bool is_append_only = false;     ///< a row cannot change
   bool is_dropped = false;         ///< its rows can only be erased
-  bool is_salted = true;           ///< its rows can be erased, now or under a later version
   field_numbers counters = {};     ///< `tally sync` sends the differences of these
   field_numbers personal = {};     ///< ascending; see field::is_personal
   name_map renamed = {};           ///< by earlier name, the field

@@ -208,7 +208,7 @@ struct change {
   }
 };
 
-/// A stored row is an encoded value_map. If its table can be erased, a content_salt follows.
+/// A stored row is an encoded value_map, followed by a content_salt.
 /// Errors: malformed.
 result<value_map> decode_row(bytes_view row);
 /// Only the value_map of a stored row, which must be valid.

@@ -797,11 +797,7 @@ table declaration_parser::read_table(const std::string& contract_name,
   });
   with("store", [&] { table.storers = read_grantees(path + ".store", rows); });
   with("delete", [&] { table.deleters = read_grantees(path + ".delete", rows); });
-  table.is_salted = !options_.builtin;
-  with("erase", [&] {
-    table.erasers = read_grantees(path + ".erase", rows);
-    table.is_salted = true;
-  });
+  with("erase", [&] { table.erasers = read_grantees(path + ".erase", rows); });
   with("distribute", [&] { table.distributors = read_grantees(path + ".distribute", rows); });
   // The fields that party_in names must be the first ones of the key, without a gap.
   if (owner_fields_[1] && !owner_fields_[0])
