@@ -117,9 +117,20 @@ static int refuse_division(lua_State* lua) {
   raise(lua, "say how to round: write a:div(b, 2, \"half_up\")");
 }
 
+/// Checks the name even if nothing needs rounding, or a misspelt one would pass the tests of a
+/// contract and fail later.
+static std::string_view rounding_argument(lua_State* lua, int number) {
+  static constexpr std::string_view names[] = {"down",    "up",      "floor",
+                                               "ceiling", "half_up", "half_even"};
+  const auto rounding = text_argument(lua, number);
+  if (std::ranges::count(names, rounding) == 0)
+    raise(lua, "rounding is one of down, up, floor, ceiling, half_up and half_even");
+  return rounding;
+}
+
 /// Divides two integers. `rounding`: down (towards zero), up (away from zero), floor, ceiling,
 /// half_up (halves away from zero), half_even.
-static wide divide(lua_State* lua, wide dividend, wide divisor, std::string_view rounding) {
+static wide divide(wide dividend, wide divisor, std::string_view rounding) {
   if (divisor < 0) {
     dividend = -dividend;
     divisor = -divisor;
@@ -143,8 +154,6 @@ static wide divide(lua_State* lua, wide dividend, wide divisor, std::string_view
     rounds_away = over_half || half;
   else if (rounding == "half_even")
     rounds_away = over_half || (half && quotient % 2 != 0);
-  else if (rounding != "down")
-    raise(lua, "rounding is one of down, up, floor, ceiling, half_up and half_even");
   return rounds_away ? quotient + sign : quotient;
 }
 
@@ -160,7 +169,7 @@ static int decimal_divide(lua_State* lua) {
   spend_call(lua);
   const auto left = number_argument(lua, 1), right = number_argument(lua, 2);
   const int scale = scale_argument(lua, 3);
-  const auto rounding = text_argument(lua, 4);
+  const auto rounding = rounding_argument(lua, 4);
   if (right.units == 0) raise(lua, "a division by zero");
   // With the scales l and r, the quotient is (left.units / 10^l) / (right.units / 10^r). In
   // units of 10^-scale, that is left.units / right.units * 10^shift. We multiply before we
@@ -171,7 +180,7 @@ static int decimal_divide(lua_State* lua) {
     raise(lua, "the result has more digits than a decimal can hold");
   if (shift < 0 && __builtin_mul_overflow(divisor, power_of_ten(-shift), &divisor))
     raise(lua, "the result has more digits than a decimal can hold");
-  push_decimal(lua, narrowed(lua, divide(lua, dividend, divisor, rounding), scale));
+  push_decimal(lua, narrowed(lua, divide(dividend, divisor, rounding), scale));
   return 1;
 }
 
@@ -180,11 +189,10 @@ static int decimal_round(lua_State* lua) {
   spend_call(lua);
   const auto number = number_argument(lua, 1);
   const int scale = scale_argument(lua, 2);
-  const auto rounding = text_argument(lua, 3);
-  const auto units =
-      scale >= number.scale
-          ? number.units * power_of_ten(scale - number.scale)
-          : divide(lua, number.units, power_of_ten(number.scale - scale), rounding);
+  const auto rounding = rounding_argument(lua, 3);
+  const auto units = scale >= number.scale
+                         ? number.units * power_of_ten(scale - number.scale)
+                         : divide(number.units, power_of_ten(number.scale - scale), rounding);
   push_decimal(lua, narrowed(lua, units, scale));
   return 1;
 }

@@ -185,6 +185,13 @@ BOOST_AUTO_TEST_CASE(a_mistake_is_reported_with_its_line_and_a_correction) {
   BOOST_TEST(contains(run("error('stock is empty')").end.text, "orders.lua:8: stock is empty"));
 }
 
+BOOST_AUTO_TEST_CASE(a_misspelt_rounding_is_an_error_even_if_the_result_is_exact) {
+  for (const auto* body : {"return decimal('1.00'):div(2, 2, 'halfup')",
+                           "return decimal('1.00'):round(1, 'halfup')",
+                           "return decimal('1.00'):round(3, 'halfup')"})
+    BOOST_TEST(contains(run(body).end.text, "rounding is one of"), body);
+}
+
 BOOST_AUTO_TEST_CASE(forbidden_globals_in_an_action_are_rejected_when_the_file_is_loaded) {
   const auto complaint = [](const std::string& body) {
     const auto compiled = program::make(with_body(body), "orders.lua");
