@@ -64,14 +64,16 @@ void show_logs(const requester& requester, const logs_arguments& arguments) {
     return requester.refuse(
         "unknown level; the levels are trace, debug, info, warning and error");
   const auto max_lines = std::clamp<std::int64_t>(arguments.lines, 0, max_lines_per_answer);
-  const auto lines = tap->after(0, static_cast<std::size_t>(max_lines), *level);
+  // The answer ends exactly where the stream begins, although other threads log meanwhile.
+  const auto newest = tap->after(/*number=*/0, /*max_count=*/1, /*level=*/0);
+  auto lines = tap->after(0, static_cast<std::size_t>(max_lines), *level);
   const bool follow = arguments.follow;
   if (follow) {
     stream stream;
     stream.about = topic::logs;
     stream.level = *level;
-    const auto newest = tap->after(/*number=*/0, /*max_count=*/1, /*level=*/0);
     stream.last_line = newest.empty() ? 0 : newest.back().number;
+    std::erase_if(lines, [&](const log_line& each) { return each.number > stream.last_line; });
     stream.ends_ms = INT64_MAX;
     if (!add_stream(requester, stream)) return;
   }
@@ -131,9 +133,8 @@ static bool serve(self_ptr self, stream& stream) {
   const bool over = node::now().monotonic_ms >= stream.ends_ms;
   if (stream.about == topic::logs) {
     const auto lines =
-        the_log_tap()->after(stream.last_line, max_lines_per_answer, stream.level);
+        the_log_tap()->follow(stream.last_line, max_lines_per_answer, stream.level);
     if (lines.empty()) return true;
-    stream.last_line = lines.back().number;
     send_answer(self, stream.session,
                 {.number = stream.number, .last = false, .body = describe_lines(lines)});
     return true;

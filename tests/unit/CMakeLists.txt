@@ -12,7 +12,8 @@ tallymesh_test(unit_node LABEL unit LINK tallymesh_node SOURCES actors/node_evid
   actors/node_vote_keys.cpp actors/node_peers.cpp actors/node_frame_pacer.cpp actors/child_process_test.cpp
   actors/erasure_index_test.cpp actors/digest_salt_test.cpp)
 tallymesh_test(unit_supervision LABEL unit LINK tallymesh_node SOURCES actors/supervision_test.cpp)
-tallymesh_test(unit_introspector LABEL unit LINK tallymesh_runtime SOURCES actors/introspector_meter.cpp actors/token_bucket.cpp)
+tallymesh_test(unit_introspector LABEL unit LINK tallymesh_runtime spdlog::spdlog
+  SOURCES actors/introspector_meter.cpp actors/token_bucket.cpp)
 tallymesh_test(unit_shell LABEL unit SANITIZE LINK tallymesh_shell
   SOURCES tally/shell_hostile_node.cpp tally/shell_tables.cpp tally/shell_why.cpp)
 run_alone(unit_shell)

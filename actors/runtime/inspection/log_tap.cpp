@@ -50,6 +50,24 @@ std::vector<log_line> log_tap::after(std::uint64_t number, std::size_t max_count
   return out;
 }
 
+std::vector<log_line> log_tap::follow(std::uint64_t& last_seen, std::size_t max_count,
+                                      int level) const {
+  const std::lock_guard guard(lock_);
+  std::vector<log_line> out;
+  const auto dropped = last_ - lines_.size();
+  if (last_seen < dropped) {
+    out.push_back(
+        {dropped, lines_.front().wall_ms, spdlog::level::warn,
+         std::to_string(dropped - last_seen)
+             + " lines were skipped here, because they came too fast; see the node's log"});
+    last_seen = dropped;
+  }
+  for (; last_seen < last_ && out.size() < max_count; ++last_seen)
+    if (const auto& line = lines_[last_seen - dropped]; line.level >= level)
+      out.push_back(line);
+  return out;
+}
+
 void set_log_level(int level) {
   if (const auto installed = the_log_tap()) installed->set_general(level);
   spdlog::set_level(static_cast<spdlog::level::level_enum>(level));

@@ -33,6 +33,10 @@ public:
   void set_general(int level) { general_ = level; }
   /// The newest `max_count` lines after line `number` with at least this level.
   std::vector<log_line> after(std::uint64_t number, std::size_t max_count, int level) const;
+  /// The oldest `max_count` lines after line `last_seen` with at least this level. Advances
+  /// `last_seen`. If lines after it are no longer kept, a warning about them comes first.
+  std::vector<log_line> follow(std::uint64_t& last_seen, std::size_t max_count,
+                               int level) const;
 
 private:
   const spdlog::sink_ptr inner_;

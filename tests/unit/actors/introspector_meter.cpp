@@ -1,8 +1,11 @@
 // The metrics of an actor, and how an operator inspects, pauses and traces it.
 #include "actors/runtime/inspection/inspected.hpp"
 
+#include "actors/runtime/inspection/log_tap.hpp"
+
 #include <boost/test/unit_test.hpp>
 #include <caf/scheduler/test_coordinator.hpp>
+#include <spdlog/sinks/null_sink.h>
 
 namespace introspector_meter_tests {
 
@@ -228,6 +231,26 @@ BOOST_FIXTURE_TEST_CASE(a_trace_holds_incoming_messages_up_to_its_limit, system_
   BOOST_TEST(seen.size() == 3u);
   BOOST_TEST(!seen.at(0).out);
   BOOST_TEST(seen.at(0).kind == "work");
+}
+
+BOOST_AUTO_TEST_CASE(a_follower_of_the_log_gets_each_line_or_a_warning_about_it) {
+  log_tap sink(std::make_shared<spdlog::sinks::null_sink_mt>());
+  const auto write_lines = [&](std::size_t count) {
+    for (std::size_t i = 0; i < count; ++i)
+      sink.log(spdlog::details::log_msg("test", spdlog::level::info, "line"));
+  };
+  std::uint64_t last_seen = 0;
+  const auto next_lines = [&] { return sink.follow(last_seen, 200, spdlog::level::info); };
+
+  write_lines(300);
+  BOOST_TEST(next_lines().at(0).number == 1u);
+  BOOST_TEST(next_lines().at(0).number == 201u);
+  BOOST_TEST(next_lines().empty());
+
+  write_lines(log_tap::max_lines + 7);
+  const auto late = next_lines();
+  BOOST_TEST(late.at(0).text.starts_with("7 lines were skipped"));
+  BOOST_TEST(late.at(1).number == 308u);
 }
 
 BOOST_AUTO_TEST_SUITE_END()
