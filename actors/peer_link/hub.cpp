@@ -855,8 +855,8 @@ void hub::check_deadlines(connection& connection) {
     return finish(connection, ending::at_once,
                   fmt::format("nothing received for {} s", timing.silence.count() / 1000.0));
   const bool is_silent = now_ - connection.sent > timing.ping_after;
-  const bool wants_round_trip =
-      !connection.ping_open && now_ - connection.pinged > round_trip_every;
+  // We do not wait for the last pong, because a peer drops it while it writes a large frame.
+  const bool wants_round_trip = now_ - connection.pinged > round_trip_every;
   if ((is_silent || wants_round_trip) && connection.unsent_bytes == 0 && !connection.sending) {
     connection.ping_open = true;
     connection.pinged = now_;
