@@ -588,6 +588,28 @@ BOOST_AUTO_TEST_CASE(a_repeated_comparison_does_not_have_erased_rows) {
   BOOST_TEST(rows() == 0u);
 }
 
+BOOST_AUTO_TEST_CASE(a_comparison_gets_its_wanted_rows_although_others_were_stored_meanwhile) {
+  test_gateway at;
+  at.fill(store_city("9000", "last", "43"));
+  comparison::question asked{{{}, {"code", "name"}, {}}, 1, 0, 0, {}, {}, true};
+  const auto ask = [&] {
+    const auto raw = encode(asked);
+    const auto response =
+        at.ask("POST", "/v1/tables/divisions.cities/comparison", {raw.begin(), raw.end()},
+               "application/octet-stream", operator_token);
+    BOOST_TEST_REQUIRE(response.get().status == 200u);
+    return *decode<comparison::answer>(as_bytes(response.get().body));
+  };
+  const auto first = ask();
+  BOOST_TEST_REQUIRE(first.fingerprints.size() == 1u);
+  fill_cities(at, 500); // lower keys, and more than one read skips
+  asked.wants_fingerprints = false;
+  asked.wanted = {first.fingerprints[0].high};
+  const auto second = ask();
+  BOOST_TEST(second.rows.size() == 1u);
+  BOOST_TEST(second.next.empty());
+}
+
 BOOST_AUTO_TEST_CASE(unreasonable_comparisons_are_refused) {
   test_gateway at;
   const comparison::question usual{{{}, {"id", "team"}, {}}, 0, 0, 8, {}, {}};

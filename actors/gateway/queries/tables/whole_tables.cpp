@@ -99,6 +99,32 @@ result<bytes> with_whole_rows(const query_context& context, const contracts::tab
   return encode(answer);
 }
 
+/// Adds the rows of one part, and returns the position at which a limit has stopped it, if any.
+///
+/// One read made the part, but the same read can now end at another key: it is also charged for
+/// the changes since the height, and for what it takes from the archive. So only the beginning
+/// of the next part tells where this one ends.
+result<std::optional<bytes>> add_hashed_part(const query_context& context, const row_scan& scan,
+                                             const hashed_table& cached, std::size_t part,
+                                             contracts::visible_rows& visible,
+                                             comparison::responder& responder) {
+  const auto end = part + 1 < cached.parts.size() ? cached.parts[part + 1].after : bytes();
+  auto after = cached.parts[part].after;
+  for (auto reads = max_compared_rows / min_part_rows;
+       reads > 0 && responder.held() <= context.page_bytes && context.may_convert_more();
+       --reads) {
+    TALLYMESH_TRY(auto read, scan.read(after, part_bytes));
+    for (const auto& each : read.rows) {
+      if (!end.empty() && each.key > end) break;
+      if (const auto row = visible.encoded({each.key, each.created}, each.row))
+        responder.add(each.key, *row);
+    }
+    after = std::move(read.next);
+    if (after.empty() || (!end.empty() && after >= end)) return std::optional<bytes>();
+  }
+  return std::optional(std::move(after));
+}
+
 /// Reads only the parts of the table with wanted rows.
 result<bytes> answer_from_hashes(const query_context& context, const contracts::table& table,
                                  const comparison::question& question, block_height height,
@@ -121,14 +147,11 @@ result<bytes> answer_from_hashes(const query_context& context, const contracts::
   const row_scan scan(context, table, height);
   comparison::responder responder(question);
   for (const auto i : parts) {
-    if (responder.held() > context.page_bytes || !context.may_convert_more()) {
-      answer.next = context.cursor_at(cached.parts[i].after, binding);
-      break;
-    }
-    TALLYMESH_TRY(const auto read, scan.read(cached.parts[i].after, part_bytes));
-    for (const auto& each : read.rows)
-      if (const auto row = visible.encoded({each.key, each.created}, each.row))
-        responder.add(each.key, *row);
+    TALLYMESH_TRY(const auto stopped_at,
+                  add_hashed_part(context, scan, cached, i, visible, responder));
+    if (!stopped_at) continue;
+    answer.next = context.cursor_at(*stopped_at, binding);
+    break;
   }
   answer.rows = responder.finish(height, {}).rows;
   return with_whole_rows(context, table, std::move(answer));
