@@ -194,6 +194,20 @@ BOOST_AUTO_TEST_CASE(nonsense_from_a_node_ends_in_reading_its_fingerprints) {
   BOOST_TEST(difference->only_local.empty());
 }
 
+BOOST_AUTO_TEST_CASE(a_differing_row_that_the_node_does_not_send_is_an_error) {
+  node chain({row("1", {{"a", "x"}}), row("2", {{"a", "y"}})});
+  const auto remote = chain.remote();
+  const auto question = first_question({{}, all_fields, {}}, std::nullopt);
+  local_rows mine(table, question.subject);
+  BOOST_REQUIRE(mine.add(2, row("1", {{"a", "other"}})));
+  mine.finish();
+  const auto first = *ask_about_all(remote, question);
+  chain.rows.pop_back();
+  const auto difference = find_difference(mine, remote, question, first);
+  BOOST_REQUIRE(!difference);
+  BOOST_TEST((difference.error().code == errc::unavailable));
+}
+
 BOOST_AUTO_TEST_CASE(causes_are_named) {
   const std::tuple<value, value, cause> cases[] = {
       {{}, "x", cause::missing_in_yours},

@@ -57,6 +57,11 @@ result<void> read_differing(local_rows& local, const remote_table& table,
     const auto part = rest.first(std::min(rest.size(), comparison::max_wanted));
     question.wanted.assign(part.begin(), part.end());
     TALLYMESH_TRY(auto answer, ask_about_all(table, question));
+    // A missing row would pass for one that does not differ, or that only we have.
+    if (answer.rows.size() != question.wanted.size())
+      return make_error(errc::unavailable,
+                        "the node did not send the rows that differ; a row may just have been "
+                        "erased, so compare again");
     std::ranges::move(answer.rows, std::back_inserter(out.only_chain));
   }
   return {};

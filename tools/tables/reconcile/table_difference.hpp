@@ -31,7 +31,8 @@ comparison::question first_question(comparison::terms terms, std::optional<block
 result<comparison::answer> ask_about_all(const remote_table& table,
                                          comparison::question question);
 
-/// `first`: the question and its answer. `local` is finished. Errors: those of `table`.
+/// `first`: the question and its answer. `local` is finished. Errors: those of `table`;
+/// unavailable if the node does not send a row that it has announced.
 result<table_difference> find_difference(local_rows& local, const remote_table& table,
                                          comparison::question question,
                                          comparison::answer first);
