@@ -4,7 +4,9 @@
 #include "actors/gateway/soap/schema_values.hpp"
 #include "configs/xml/documents.hpp"
 #include "messages/base/ascii.hpp"
+#include "messages/base/digest.hpp"
 
+#include <algorithm>
 #include <sodium.h>
 
 namespace tallymesh::gateway::soap {
@@ -115,9 +117,15 @@ std::optional<operation_id> message::id() const {
   for (const auto& each : header_->children) {
     if (each.name != "MessageID" || !is_addressing(each)) continue;
     const auto whole = trim(each.text);
+    if (whole.empty()) break;
     std::string digits(whole.substr(whole.rfind(':') + 1)); // after "urn:uuid:"
     std::erase(digits, '-');
-    return operation_id::from_hex(digits);
+    if (const auto uuid = operation_id::from_hex(digits)) return uuid;
+    // WS-Addressing allows any IRI, such as "urn:order:4711".
+    const auto hashed = hash(digest_kind::request, as_bytes(whole));
+    operation_id derived;
+    std::copy_n(hashed.raw.begin(), derived.raw.size(), derived.raw.begin());
+    return derived;
   }
   return std::nullopt;
 }

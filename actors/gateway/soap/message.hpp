@@ -37,7 +37,7 @@ public:
   const text::xml_element& target(const text::xml_element& element) const;
   /// True for rpc/encoded.
   bool is_encoded() const;
-  /// From wsa:MessageID, if that is a UUID.
+  /// From wsa:MessageID: its UUID, or else a hash of its text. None if it is missing or empty.
   std::optional<operation_id> id() const;
 
 private:

@@ -166,6 +166,24 @@ BOOST_AUTO_TEST_CASE(a_message_that_is_sent_again_counts_once) {
   BOOST_TEST(at(other, "detail/Refused/code") == "conflict");
 }
 
+BOOST_AUTO_TEST_CASE(a_message_id_need_not_be_a_uuid) {
+  soap_client client;
+  const auto receipt_id = [&](const std::string& id, const std::string& code) {
+    const auto answer = client.execute(
+        envelope(store_city_call("<code>" + code
+                                 + "</code><name>a</name><provinceCode>43</provinceCode>"),
+                 "<a:MessageID xmlns:a='http://www.w3.org/2005/08/addressing'>" + id
+                     + "</a:MessageID>"));
+    BOOST_TEST(answer.name == "Store_citiesResponse");
+    return at(answer, "receipt/id");
+  };
+  const auto first = receipt_id("urn:order:4711", "4301");
+  BOOST_TEST(receipt_id("urn:order:4711", "4301") == first);
+  BOOST_TEST(receipt_id("urn:invoice:4711", "4302") != first);
+  const auto without_id = receipt_id("", "4303");
+  BOOST_TEST(receipt_id("", "4304") != without_id);
+}
+
 BOOST_AUTO_TEST_CASE(rows_are_read_by_key_and_by_index) {
   soap_client client;
   client.execute(envelope(store_city_call(changsha + "<area>11819.5</area>")));
