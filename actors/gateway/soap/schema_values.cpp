@@ -58,6 +58,13 @@ std::string datetime_text(std::string text) {
   return text;
 }
 
+/// Treats it as a time in UTC. One that has an offset then has two, and stays invalid.
+std::string schema_local_datetime_text(const std::string& text) {
+  auto as_utc = datetime_text(text + 'Z');
+  as_utc.pop_back();
+  return as_utc;
+}
+
 /// Encoded messages name the type of a value, and send bytes as Base64.
 bool is_base64(const text::xml_element& element) {
   const auto* type = element.attribute("type");
@@ -102,8 +109,9 @@ std::string plain_text(const contracts::field& type, const text::xml_element& el
   case field_kind::date:
     return date_text(text);
   case field_kind::datetime:
-  case field_kind::local_datetime:
     return datetime_text(text);
+  case field_kind::local_datetime:
+    return schema_local_datetime_text(text);
   case field_kind::float32:
   case field_kind::float64:
   case field_kind::uuid:

@@ -1,4 +1,6 @@
 // SOAP messages of the kinds that Axis 1, Delphi and .NET send, and attacks on them.
+#include "actors/gateway/soap/schema_values.hpp"
+#include "contracts/rows/dates.hpp"
 #include "gateway_fixture.hpp"
 #include "messages/text/xml.hpp"
 
@@ -115,6 +117,20 @@ BOOST_AUTO_TEST_CASE(messages_of_delphi_and_dotnet_are_understood) {
   const auto row = stored(client, "4303");
   BOOST_TEST(text_of(row, "counted") == "2026-11-05T00:30:00.123456Z");
   BOOST_TEST(row.at("capital").as_bool());
+}
+
+BOOST_AUTO_TEST_CASE(a_local_datetime_can_have_the_forms_of_xml_schema) {
+  const auto read = [](const std::string& written) {
+    const auto element = *text::parse_xml("<t>" + written + "</t>");
+    const auto plain =
+        soap::plain_text({.kind = contracts::field_kind::local_datetime}, element);
+    return contracts::local_datetime_text(plain).value_or("invalid");
+  };
+  BOOST_TEST(read("2026-12-31T24:00:00") == "2027-01-01T00:00:00.000000");
+  BOOST_TEST(read("2026-12-31T24:00:00.000") == "2027-01-01T00:00:00.000000");
+  BOOST_TEST(read("2026-12-31T08:30:00.1234567") == "2026-12-31T08:30:00.123456");
+  BOOST_TEST(read("2026-12-31T24:00:00Z") == "invalid");
+  BOOST_TEST(read("2026-12-31T24:00:01") == "invalid");
 }
 
 BOOST_AUTO_TEST_CASE(faults_name_code_field_and_reason) {
