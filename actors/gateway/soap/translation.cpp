@@ -229,15 +229,13 @@ private:
       const auto& content = message_.target(child);
       if (is_nil(content) || content.text.empty() || is_freshness_element(table, child.name))
         continue;
-      if (child.name == last_change_element && table.find_field(child.name) == nullptr) {
-        query.with_last_change = plain_text({.kind = field_kind::boolean}, content) == "true";
-        continue;
-      }
-      if (child.name == descending_element && table.find_field(child.name) == nullptr) {
+      if ((child.name == last_change_element || child.name == descending_element)
+          && table.find_field(child.name) == nullptr) {
         const auto flag = plain_text({.kind = field_kind::boolean}, content);
         if (flag != "true" && flag != "false")
-          return make_error(errc::malformed, "descending must be true or false");
-        query.is_descending = flag == "true";
+          return make_error(errc::malformed, child.name + " must be true or false");
+        (child.name == last_change_element ? query.with_last_change : query.is_descending) =
+            flag == "true";
         continue;
       }
       if (parameters.query.size() >= max_selecting_fields || parameters.find(child.name))

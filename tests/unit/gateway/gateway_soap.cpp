@@ -213,6 +213,16 @@ BOOST_AUTO_TEST_CASE(rows_are_read_by_key_and_by_index) {
   BOOST_TEST(at(none, "detail/Refused/code") == "not_found");
 }
 
+BOOST_AUTO_TEST_CASE(an_invalid_flag_of_a_list_is_a_fault) {
+  soap_client client;
+  for (const auto* flag : {"<last_change>yes</last_change>", "<descending>yes</descending>"}) {
+    const auto fault =
+        client.execute(envelope("<List_cities>" + std::string(flag) + "</List_cities>"));
+    BOOST_TEST(at(fault, "detail/Refused/reason").find("true or false") != std::string::npos,
+               flag);
+  }
+}
+
 BOOST_AUTO_TEST_CASE(a_token_can_be_in_the_message_or_in_basic_authentication) {
   soap_client client;
   const auto list = "<List_cities/>";
