@@ -289,8 +289,9 @@ private:
     parse();
   }
 
-  /// Answers a request that may not be completely read. Then the connection is closed.
+  /// Answers a request that may not be completely read. If it is not, the connection is closed.
   void refuse(response response) {
+    handle_ = nullptr; // it can hold the slot for a page or a scan
     if (parser_->failed() || !parser_->is_done()) response.close = unread_ = true;
     write(std::move(response));
   }

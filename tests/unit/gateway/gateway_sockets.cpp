@@ -607,6 +607,25 @@ BOOST_AUTO_TEST_CASE(requests_beyond_the_limit_in_flight_get_503) {
   BOOST_TEST(is(second.receive(), 200));
 }
 
+BOOST_AUTO_TEST_CASE(a_refused_request_for_a_page_frees_its_slot) {
+  gateway_settings settings;
+  settings.front.requests_in_flight = 2; // one request for each account, and one page
+  running_gateway at(settings);
+  client writer(at.gateway.bound_port()), reader(at.gateway.bound_port());
+  writer.send(post("/v1/operations?wait=finalized", store_city("4301", "a", "43")));
+  at.wait_for_operations(1);
+  const auto page = get("/v1/tables/divisions.cities/rows");
+  reader.send(page);
+  BOOST_TEST(is(reader.receive(), 503));
+  at.gateway.executed(at.node.make_block());
+  // The second response shows that the first request is no longer in flight.
+  writer.send("GET /livez HTTP/1.1\r\nHost: x\r\n\r\n");
+  BOOST_TEST(is(writer.receive(), 200));
+  BOOST_TEST(is(writer.receive(), 200));
+  reader.send(page);
+  BOOST_TEST(is(reader.receive(), 200));
+}
+
 BOOST_AUTO_TEST_CASE(gzip_bodies_are_decompressed_by_bulk_threads) {
   for (const auto* target : {"/v1/operations", "/v1/import"})
     narrow_gateway().check_waits_for_bulk_thread(
