@@ -12,7 +12,7 @@ static bool same_file(const struct stat& a, const struct stat& b) {
 result<void> live_tokens::load() {
   {
     const std::lock_guard guard(lock_);
-    seen_ = {};
+    seen_.reset();
   }
   return refresh();
 }
@@ -21,7 +21,7 @@ result<void> live_tokens::refresh() {
   struct stat now {};
   ::stat(file_.c_str(), &now); // if it fails, `load` says why
   const std::lock_guard guard(lock_);
-  if (same_file(now, seen_)) return {};
+  if (seen_ && same_file(now, *seen_)) return {};
   seen_ = now;
   TALLYMESH_TRY(auto read, configs::token_list::load(file_));
   tokens_ = std::make_shared<const configs::token_list>(std::move(read));

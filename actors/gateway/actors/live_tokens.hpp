@@ -11,6 +11,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <sys/stat.h>
 
 namespace tallymesh::gateway {
@@ -42,7 +43,7 @@ private:
   mutable std::mutex lock_; ///< guards all below
   std::shared_ptr<const configs::token_list> tokens_ =
       std::make_shared<const configs::token_list>();
-  struct stat seen_ {};
+  std::optional<struct stat> seen_; ///< all zero if the file was missing
 };
 
 } // namespace tallymesh::gateway

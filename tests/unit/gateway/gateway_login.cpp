@@ -1,4 +1,5 @@
 // Rules of logins that need control of time. tests/console/login_test.py has a real provider.
+#include "actors/gateway/actors/live_tokens.hpp"
 #include "actors/gateway/login/id_token.hpp"
 #include "actors/gateway/login/totp.hpp"
 #include "gateway_fixture.hpp"
@@ -177,6 +178,14 @@ BOOST_AUTO_TEST_CASE(claims_map_exactly_and_an_address_must_be_verified) {
   for (const auto* other :
        {"@hq.example", "Li@hq.example", "li@coop@hq.example", "li@hq.example.org"})
     BOOST_TEST(account_of(other) == "");
+}
+
+BOOST_AUTO_TEST_CASE(a_missing_tokens_file_is_reported_at_each_start) {
+  const storage::testing::temporary_directory directory;
+  live_tokens tokens(directory / "tokens", directory / "history", [] {});
+  BOOST_TEST(!tokens.load().has_value());
+  BOOST_TEST(tokens.refresh().has_value()); // not again at each request
+  BOOST_TEST(!tokens.load().has_value());
 }
 
 BOOST_AUTO_TEST_SUITE_END()
