@@ -9,7 +9,7 @@
 namespace tallymesh::text {
 
 /// Converts a text to UTF-8 piece by piece. Writes the byte 0xFF, which UTF-8 never contains,
-/// for each byte that is invalid.
+/// for each code unit that is invalid.
 class converter {
 public:
   /// `encoding`: a name that iconv knows, never one from outside. Errors: bad_config if iconv
@@ -26,8 +26,10 @@ private:
     void operator()(void* descriptor) const;
   };
   explicit converter(void* descriptor) : descriptor_(descriptor) {}
+  static result<converter> open(const std::string& encoding);
 
   std::unique_ptr<void, closer> descriptor_;
+  std::size_t unit_bytes_ = 1; ///< 2 in UTF-16, 4 in UTF-32
   std::uint64_t invalid_bytes_ = 0;
 };
 

@@ -236,6 +236,20 @@ BOOST_AUTO_TEST_CASE(a_mark_at_the_beginning_does_not_make_the_rest_valid) {
   BOOST_TEST(got.problems.size() == 1u);
 }
 
+BOOST_AUTO_TEST_CASE(half_a_character_costs_only_its_row) {
+  const std::pair<const char*, std::string> halves[] = {
+      {"UTF-16LE", std::string("\x00\xD8", 2)},
+      {"UTF-16BE", std::string("\xD8\x00", 2)},
+      {"UTF-32LE", std::string("\x00\xD8\x00\x00", 4)}};
+  const texts expected = {R"({"a":"1"})", R"({"a":"3"})"};
+  for (const auto& [name, half] : halves) {
+    const auto got =
+        read(encoded("a\n1\n2", name) + half + encoded("\n3\n", name), row_format::csv, name);
+    BOOST_TEST(got.objects == expected, boost::test_tools::per_element());
+    BOOST_TEST(got.problems.size() == 1u);
+  }
+}
+
 BOOST_AUTO_TEST_CASE(a_file_is_never_read_in_two_encodings) {
   // The first row and the third are valid UTF-8 by chance.
   const auto got = read(encoded("id,body\n1,小学\n2,中学\n3,医药\n4,银行\n", "GB18030"),
