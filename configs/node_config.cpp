@@ -380,6 +380,11 @@ result<void> resolve_listening(node_config& config) {
     return fail("link.listen", links.error().context);
   auto clients = first_address(config.gateway.listen);
   if (!clients) return fail("gateway.listen", clients.error().context);
+  // Browsers still use the name, so the console must know it.
+  if (auto& hosts = config.gateway.hosts;
+      *clients != config.gateway.listen.host
+      && std::ranges::count(hosts, config.gateway.listen.host) == 0)
+    hosts.push_back(config.gateway.listen.host);
   config.gateway.listen.host = std::move(*clients);
   // The earlier check saw only the name, and even "localhost" can resolve to another address.
   if (!config.gateway.uses_tls() && !config.gateway.listen.is_loopback())

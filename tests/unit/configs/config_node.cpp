@@ -156,6 +156,8 @@ BOOST_AUTO_TEST_CASE(a_host_name_to_listen_on_is_resolved_or_refused) {
   auto config = *parsed(node_text() + "listen = \"localhost:8700\"\n");
   BOOST_TEST(resolve_listening(config).has_value());
   BOOST_TEST(config.gateway.listen.to_text() == "127.0.0.1:8700");
+  BOOST_TEST(
+      (config.gateway.hosts == std::vector<std::string>{"localhost"})); // for the console
   for (const auto set : {set_link_listen, set_gateway_listen}) {
     auto nowhere = *parsed(node_text() + "tls_certificate = \"c\"\ntls_key = \"k\"\n");
     BOOST_TEST_REQUIRE(set(nowhere, "no-such-host.invalid:9").has_value());
