@@ -13,7 +13,8 @@ constexpr text::xml_limits limits{.bytes = 2 * 1024 * 1024, .depth = 24, .nodes 
 constexpr std::size_t max_documents = 8;
 
 struct part {
-  std::string charset, content;
+  std::string charset;
+  result<std::string> content; ///< an error concerns only this part
 };
 
 std::string_view without_leading_whitespace(std::string_view text) {
@@ -21,16 +22,18 @@ std::string_view without_leading_whitespace(std::string_view text) {
   return text.substr(start);
 }
 
-/// Some senders percent-encode a part once more than its form requires. Such a part begins with
-/// "%3C", the encoded "<", and is decoded here.
-std::string decoded(std::string_view text) {
-  text = without_leading_whitespace(text);
-  if (!to_lower(text.substr(0, 3)).starts_with("%3c")) return std::string(text);
-  return text::percent_decoded(text, /*plus_is_space=*/true).value_or("");
-}
-
 error malformed(std::string_view problem) {
   return make_error(errc::malformed, std::string(problem));
+}
+
+/// Some senders percent-encode a part once more than its form requires. Such a part begins with
+/// "%3C", the encoded "<", and is decoded here.
+result<std::string> decoded(std::string_view text) {
+  text = without_leading_whitespace(text);
+  if (!to_lower(text.substr(0, 3)).starts_with("%3c")) return std::string(text);
+  auto plain = text::percent_decoded(text, /*plus_is_space=*/true);
+  if (!plain) return malformed("a part of the message is not valid percent-encoded text");
+  return std::move(*plain);
 }
 
 result<std::vector<part>> parts_of_form(std::string_view body) {
@@ -109,8 +112,12 @@ documents read_documents(std::string_view content_type, std::string_view body) {
     return out;
   }
   for (const auto& each : *parts) {
-    if (each.content.find('<') == std::string::npos) continue; // a field of another kind
-    auto root = text::parse_xml(each.content, each.charset, limits);
+    if (!each.content) {
+      out.problem = each.content.error();
+      return out;
+    }
+    if (each.content->find('<') == std::string::npos) continue; // a field of another kind
+    auto root = text::parse_xml(*each.content, each.charset, limits);
     if (!root) {
       out.problem = root.error();
       return out;

@@ -74,6 +74,13 @@ BOOST_AUTO_TEST_CASE(a_message_means_the_same_in_every_form) {
   BOOST_TEST(meaning(sent(named, "text/xml; charset=UTF-8")).starts_with("0105 "));
 }
 
+BOOST_AUTO_TEST_CASE(a_part_with_a_bad_escape_is_not_skipped) {
+  const std::string start = "--b\r\nContent-Type: text/xml\r\n\r\n";
+  const auto answer = meaning(sent(start + flat + "\r\n" + start + "%3Ca%zz\r\n--b--\r\n",
+                                   "multipart/form-data; boundary=b"));
+  BOOST_TEST(answer.find("not valid percent-encoded text") != answer.npos, answer);
+}
+
 BOOST_AUTO_TEST_CASE(a_row_that_is_stored_again_counts_as_done) {
   receipt unchanged;
   unchanged.result = outcome::no_change;
