@@ -149,7 +149,8 @@ std::string answer_template::fill(const lookup& values) const {
         is_complete = false;
       } else if (!each.in_cdata) {
         append_escaped(out, *value);
-      } else if (is_plain_cdata(*value)) {
+      } else if (is_plain_cdata(*value) && !out.ends_with(']')) {
+        // After a "]", this value could complete a "]]>" that the one before has begun.
         out += *value;
       } else {
         // CDATA has no escapes. So we end the section, write the value as text, and begin a new

@@ -1,4 +1,5 @@
 // XML messages with the mapping that configs/examples ships.
+#include "configs/mapping/answer_template.hpp"
 #include "configs/mapping/mapping.hpp"
 #include "configs/xml/exchange.hpp"
 #include "messages/results/action_result.hpp"
@@ -140,6 +141,20 @@ BOOST_AUTO_TEST_CASE(texts_of_a_message_cannot_change_the_answer) {
   BOOST_TEST_REQUIRE(content.has_value(), content.error().context);
   BOOST_TEST(content->child("RspCode")->text == "2A99");
   BOOST_TEST(content->child("RspInfo")->text == refused.reason);
+}
+
+BOOST_AUTO_TEST_CASE(two_values_together_cannot_end_a_cdata_section) {
+  const auto form = configs::answer_template::parse("<a><![CDATA[{A}{B}]]></a>");
+  BOOST_TEST_REQUIRE(form.has_value());
+  const std::string both = "]]><b/><![CDATA[";
+  for (const std::size_t split : {1u, 2u}) {
+    const auto answer = text::parse_xml(form->fill([&](const configs::placeholder& asked) {
+      return std::optional(asked.name == "A" ? both.substr(0, split) : both.substr(split));
+    }));
+    BOOST_TEST_REQUIRE(answer.has_value());
+    BOOST_TEST(answer->children.empty());
+    BOOST_TEST(answer->text == both);
+  }
 }
 
 BOOST_AUTO_TEST_CASE(a_value_in_an_answer_is_exact_or_a_fault) {
