@@ -150,8 +150,10 @@ std::optional<child_end> child_process::wait(std::chrono::milliseconds timeout) 
   if (end_.output.size() + end_.errors.size() > max_output_bytes_)
     return finish(child_end::way::too_much_output);
   // The program is done when it has ended and its output is read. We do not wait for the end of
-  // the pipes, because its own children may still hold them.
-  if ((has_ended || process.revents != 0) && output.revents == 0 && errors.revents == 0)
+  // the pipes, because its own children may still hold them. Only an end before the poll
+  // counts: poll examines one descriptor after the other, so the program can print and end
+  // after poll has found the pipes empty. The pidfd only interrupts the wait.
+  if (has_ended && output.revents == 0 && errors.revents == 0)
     return finish(child_end::way::exited);
   return std::nullopt;
 }
