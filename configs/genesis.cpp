@@ -93,6 +93,11 @@ void read_vm(section section, vm_id& out) {
   std::copy(read->begin(), read->end(), out.prices.raw.begin());
 }
 
+/// In the rights of a contract, these words have their own meaning.
+bool is_word_of_rights(std::string_view name) {
+  return name == "admins" || name == "anyone" || name == "author" || tier_from_text(name);
+}
+
 void read_nodes(const section& root, genesis& out) {
   std::set<std::string> names;
   std::set<public_key> keys;
@@ -105,6 +110,10 @@ void read_nodes(const section& root, genesis& out) {
     read_key(entry, "link_key", node.link_key);
     read_key(entry, "vote_key", node.vote_key);
     if (root.state().failure) return;
+    if (is_word_of_rights(node.name) && node.name != to_string(node.tier))
+      entry.fail("name",
+                 in_quotes(node.name)
+                     + " has a meaning in the rights of contracts, expected another name");
     if (!names.insert(node.name).second)
       entry.fail("name", in_quotes(node.name) + " is named twice, expected names that differ");
     for (const auto& [name, key] :
@@ -122,8 +131,7 @@ void read_nodes(const section& root, genesis& out) {
 }
 
 void read_parties(const section& root, genesis& out) {
-  // In the rights of a contract, these words have their own meaning, so no party may take them.
-  std::set<std::string> names{"admins", "anyone", "author"};
+  std::set<std::string> names;
   for (auto& entry : root.tables("party", limits::max_members - limits::max_nodes,
                                  {"name", "tier", "host", "key"})) {
     genesis_party party;
@@ -132,7 +140,7 @@ void read_parties(const section& root, genesis& out) {
     entry.name("host", party.host);
     if (entry.has("key")) read_key(entry, "key", party.key.emplace());
     if (root.state().failure) return;
-    if (out.index_of(party.name) || tier_from_text(party.name)
+    if (out.index_of(party.name) || is_word_of_rights(party.name)
         || !names.insert(party.name).second)
       return entry.fail("name",
                         in_quotes(party.name)
