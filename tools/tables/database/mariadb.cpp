@@ -124,18 +124,22 @@ public:
     const int code = mysql_stmt_fetch(statement_.get());
     if (code == MYSQL_NO_DATA) return false;
     if (code != 0 && code != MYSQL_DATA_TRUNCATED) return failure();
+    bool has_grown = false;
     for (std::size_t i = 0; i < columns_.size(); ++i) {
       auto& fetched = columns_[i];
       if (fetched.is_null == 0 && fetched.length >= fetched.buffer.size()) {
         fetched.buffer.resize(2 * fetched.length);
         auto target = binding(i);
         if (mysql_stmt_fetch_column(statement_.get(), &target, i, 0) != 0) return failure();
-        TALLYMESH_CHECK(bind_columns());
+        has_grown = true;
       }
       row[i] = fetched.is_null != 0
                    ? cell()
                    : mariadb_cell(fields_[i], {fetched.buffer.data(), fetched.length});
     }
+    // Binding makes the library forget where the values of this row are, so that it would give
+    // NULL for a further long value. Therefore the new buffers are bound only now.
+    if (has_grown) TALLYMESH_CHECK(bind_columns());
     return true;
   }
 
