@@ -4,6 +4,7 @@
 #include "messages/base/keys.hpp"
 #include "messages/encoding/encoding.hpp"
 #include "tools/tables/reconcile/causes.hpp"
+#include "tools/tables/reconcile/cell_encoder.hpp"
 #include "tools/tables/reconcile/table_difference.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -228,5 +229,30 @@ BOOST_AUTO_TEST_CASE(causes_are_named) {
 }
 
 BOOST_AUTO_TEST_SUITE_END()
+
+BOOST_AUTO_TEST_CASE(an_empty_cell_of_a_required_personal_text_is_not_encoded_as_missing) {
+  const auto people = contracts::parse(R"(return { contract = "people", version = 1,
+    tables = { t = { key = {"id"}, fields = { id = text{max=9}, name = text{max=9} },
+      personal = {"name"}, erase = {"anyone"} } } })",
+                                       "people.lua");
+  BOOST_REQUIRE(people.has_value());
+  const std::string csv = "id,name\n1,Ann\n2,\n";
+  auto stream = text::text_stream::open("f", text::bytes_of(csv), "UTF-8");
+  auto cells = open_table(std::move(*stream), row_format::csv);
+  auto reader = row_reader::open(std::move(*cells));
+  const auto& persons = *people->find_table("t");
+  cell_encoder encoder(persons, *reader);
+
+  BOOST_REQUIRE(reader->next_cells().value());
+  BOOST_TEST(encoder(reader->cells()).has_value());
+  BOOST_REQUIRE(reader->next_cells().value());
+  const auto encoded = encoder(reader->cells());
+
+  // The encoder may leave a row to `row_reader`, but must not give another result.
+  const auto stored = *contracts::merge(persons, row("2", {{"name", ""}}), std::nullopt);
+  BOOST_TEST(
+      (!encoded
+       || std::equal(stored.begin(), stored.end(), encoded->row.begin(), encoded->row.end())));
+}
 
 } // namespace reconcile_tests

@@ -24,9 +24,11 @@ bool cell_encoder::read(std::size_t field, const text::text_row& row) {
   auto& buffer = converted_[field];
   std::string_view cell;
   out = {};
+  // Without a mapping, the field decides whether an empty cell is missing or an empty text.
+  if (!is_mapped_ && configs::is_blank(row.cells[column]))
+    return row.cells[column].empty() && declared.takes_blank_as_null();
   if (!is_mapped_ && row.type(column) == text::cell_type::untyped) { // needs no copy
     cell = row.cells[column];
-    if (cell.empty()) return true;
     // `read_cell` refuses a rounded number and #UNREADABLE, and removes #TEXT: and the
     // apostrophe before a formula. Cells that could be any of these are left to it.
     if (configs::is_rounded_number(cell) || cell[0] == '#' || cell[0] == '\'') return false;
