@@ -6,6 +6,7 @@
 #include "tools/tables/source/exports.hpp"
 
 #include <algorithm>
+#include <boost/algorithm/string/join.hpp>
 #include <boost/algorithm/string/predicate.hpp>
 #include <cerrno>
 #include <cstring>
@@ -474,6 +475,30 @@ namespace {
 
 using refused_rows = std::map<std::size_t, const refused_row*>; ///< by line
 
+/// Whether the row has more or fewer cells than the table has columns. A workbook always gives
+/// a cell for each column, and reports one beside the table as "bad_cell".
+bool has_wrong_cell_count(const text::text_row& row, std::size_t columns) {
+  return !row.problem.empty()
+         && (row.cells.size() != columns || row.problem_code == "cell_count"
+             || row.problem_code == "bad_cell");
+}
+
+/// A copy has one cell for each column. So a row with too many or too few cells would look
+/// valid there, and be stored with values in the wrong fields. To prevent this, we mark its end
+/// as unreadable, including at least one cell that a rule reads. Returns the removed cells.
+std::vector<std::string> mark_end_unreadable(const row_reader& reader,
+                                             std::vector<std::string>& cells) {
+  std::size_t last_read = 0;
+  for (const auto& [rule, column] : reader.rules())
+    if (!rule.column.empty()) last_read = std::max(last_read, column);
+  const auto kept = std::min(last_read, cells.size());
+  std::vector<std::string> removed(cells.begin() + static_cast<std::ptrdiff_t>(kept),
+                                   cells.end());
+  cells.resize(kept);
+  cells.resize(reader.columns().size(), std::string(unreadable_mark));
+  return removed;
+}
+
 result<void> copy_rows(row_reader& reader, const refused_rows& refused_by_line,
                        std::ostream& out) {
   out << "\xEF\xBB\xBF"; // spreadsheets need it to recognise UTF-8
@@ -489,10 +514,14 @@ result<void> copy_rows(row_reader& reader, const refused_rows& refused_by_line,
     if (!more) return {};
     const auto found = refused_by_line.find(reader.cells().line);
     if (found == refused_by_line.end()) continue;
-    const auto cells = untyped_cells(reader.rules(), reader.cells());
+    auto cells = untyped_cells(reader.rules(), reader.cells());
+    auto why = found->second->why;
+    if (has_wrong_cell_count(reader.cells(), reader.columns().size()))
+      if (const auto removed = mark_end_unreadable(reader, cells); !removed.empty())
+        why += "; the marked cells stand for: " + boost::algorithm::join(removed, " | ");
     for (const auto i : copied_columns)
       out << (i < cells.size() ? csv_cell(cells[i]) : "") << ',';
-    out << found->second->line << ',' << spreadsheet_cell(found->second->why) << "\r\n";
+    out << found->second->line << ',' << spreadsheet_cell(why) << "\r\n";
   }
 }
 
