@@ -77,6 +77,9 @@ public:
     return std::move(out_);
   }
 
+  /// Whether `perform` has left out rows, by --where or by the name of the file.
+  bool has_conditions() const { return !where_.empty(); }
+
 private:
   result<void> find_table() {
     const auto dot = request_.table.find('.');
@@ -676,9 +679,10 @@ std::size_t reconcile_result::outdated() const {
 
 result<reconcile_result> reconcile(client::connection& client,
                                    const reconcile_request& request) {
-  TALLYMESH_TRY(auto compared, comparison_job(client, request).perform());
+  comparison_job job(client, request);
+  TALLYMESH_TRY(auto compared, job.perform());
   if (request.is_repeated) return compared;
-  const bool is_partial = !request.where.empty() || request.height.has_value();
+  const bool is_partial = job.has_conditions() || request.height.has_value();
   TALLYMESH_CHECK(client.report_comparison(compared.table,
                                            {compared.chain, compared.differences.size(),
                                             client::unless_empty(request.name), is_partial}));
