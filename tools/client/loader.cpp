@@ -407,13 +407,21 @@ bool loader::wait_before_resend(lane& gateway_lane, std::chrono::milliseconds pa
     const auto cause = gateway_lane.postponed_because.empty()
                            ? why.context
                            : gateway_lane.gateway.url() + ": " + gateway_lane.postponed_because;
+    // A row that is stored again is unchanged. But calls get new ids in each load, so the mesh
+    // cannot recognise them.
+    const auto advice =
+        settings_.calls && !settings_.is_dry_run
+            ? "the calls of at least " + std::to_string(summary_.stored + summary_.unchanged)
+                  + " rows were executed, and the same file would execute them again; find "
+                    "out which rows are missing, and send only these"
+            : std::string("you can safely store the same file again");
     failure_ = make_error(why.code,
                           cause + "; gave up after "
                               + std::to_string(settings_.give_up_after.count() / 1000)
                               + " s without a receipt from "
                               + (gateway_lane.gateway.node.empty() ? gateway_lane.gateway.url()
                                                                    : gateway_lane.gateway.node)
-                              + "; you can safely store the same file again");
+                              + "; " + advice);
     changed_.notify_all();
   }
   changed_.wait_for(lock, pause, [&] { return failure_.has_value(); });

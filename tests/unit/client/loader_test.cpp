@@ -271,6 +271,23 @@ BOOST_AUTO_TEST_CASE(a_gateway_that_never_comes_back_is_given_up) {
              done.error().context);
 }
 
+BOOST_AUTO_TEST_CASE(an_interrupted_load_of_calls_warns_against_a_repetition) {
+  ledger held;
+  server gate([&](const received_request& x) -> std::optional<server_answer> {
+    if (held.requests++ > 0) return std::nullopt;
+    return server_answer{200, held.execute(x.body), ""};
+  });
+  auto settings = small();
+  settings.window = 1;
+  settings.calls = true;
+  settings.give_up_after = std::chrono::milliseconds(300);
+  const auto done = load({gate.target()}, 10, settings);
+  BOOST_REQUIRE(!done.has_value());
+  const auto& message = done.error().context;
+  BOOST_TEST(message.find("at least 5 rows were executed") != std::string::npos, message);
+  BOOST_TEST(message.find("safely") == std::string::npos, message);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 BOOST_AUTO_TEST_CASE(operation_ids_begin_with_the_time_and_never_repeat) {
