@@ -382,9 +382,11 @@ bool loader::send(lane& gateway_lane, connection& node, chunk& rows) {
     // Retry if the gateway is overloaded or restarting. Other refusals are permanent.
     const bool is_permanent_status =
         answer && why.code != errc::overloaded && answer->status < 500;
-    const bool is_permanent_error = !answer
-                                    && (why.code == errc::forbidden || why.code == errc::refused
-                                        || why.code == errc::damaged);
+    const bool is_permanent_error =
+        !answer
+        && (why.code == errc::forbidden || why.code == errc::refused
+            || why.code == errc::damaged || why.code == errc::unauthenticated
+            || why.code == errc::bad_config);
     if (is_permanent_status || is_permanent_error) {
       const std::lock_guard lock(mutex_);
       if (!failure_) failure_ = why;

@@ -258,6 +258,20 @@ BOOST_AUTO_TEST_CASE(a_wrong_token_stops_the_load_at_once) {
              done.error().context);
 }
 
+BOOST_AUTO_TEST_CASE(a_wrong_token_stops_a_signed_load_at_once) {
+  std::atomic<int> requests = 0;
+  server gate([&](const received_request&) -> std::optional<server_answer> {
+    ++requests;
+    return problem_answer(401, "unauthenticated", "no such token");
+  });
+  auto to = gate.target();
+  to.signer = std::make_shared<request_signer>(signing_key::generate());
+  const auto done = load({to}, 1, small());
+  BOOST_REQUIRE(!done.has_value());
+  BOOST_TEST((done.error().code == errc::unauthenticated));
+  BOOST_TEST(requests == 1);
+}
+
 BOOST_AUTO_TEST_CASE(a_gateway_that_never_comes_back_is_given_up) {
   server gate(
       [](const received_request&) -> std::optional<server_answer> { return std::nullopt; });
