@@ -21,6 +21,13 @@ bool is_temporary(const error& failure) {
   return failure.code == errc::unavailable || failure.code == errc::overloaded;
 }
 
+/// For a failure after a node has got an operation. Callers take most errors for a refusal, and
+/// would send the operation with a new id. `unavailable` tells them that it may be executed.
+error with_unknown_outcome(error failure) {
+  failure.code = errc::unavailable;
+  return failure;
+}
+
 result<std::string> successful_body(http_client& gateway, const http_request& request) {
   TALLYMESH_TRY(auto response, gateway.send(request));
   // "Not found" is an answer from the node's tables, too, and can be as old as any other.
@@ -200,10 +207,15 @@ result<receipt> connection::wait_for_receipt(const http_request& request, const 
                                              retry policy) {
   std::optional<receipt> received;
   TALLYMESH_CHECK(repeat(policy, request.timeout, [&](http_client& gateway) -> result<void> {
-    TALLYMESH_TRY(const auto body, successful_body(gateway, request));
-    TALLYMESH_TRY(auto status,
-                  body_in<api::operation_status>(body, gateway.target(), request.path));
-    if (auto* final_receipt = std::get_if<receipt>(&status))
+    TALLYMESH_TRY(const auto response, gateway.send(request));
+    if (response.status / 100 != 2) {
+      const auto failure = error_in(response, gateway.target());
+      return response.status >= 500 && !is_temporary(failure) ? with_unknown_outcome(failure)
+                                                              : failure;
+    }
+    auto status = body_in<api::operation_status>(response.body, gateway.target(), request.path);
+    if (!status) return with_unknown_outcome(status.error());
+    if (auto* final_receipt = std::get_if<receipt>(&*status))
       received = std::move(*final_receipt);
     if (received) return {};
     return error{errc::unavailable, "operation " + id + " is not final after 30 s", "pending"};
@@ -228,9 +240,12 @@ result<receipt> connection::submit(const operation& request) {
                        request.id, body == plain ? retry::at_first : retry::anywhere);
   if (!received || !verifier) return received;
   const auto line = api::to_json(*received);
-  TALLYMESH_CHECK(api::parse<receipt>(line)); // the verifier skips what it cannot read
-  TALLYMESH_CHECK(verifier->check(*this, line));
-  return received;
+  const auto readable = api::parse<receipt>(line); // the verifier skips what it cannot read
+  if (!readable) return with_unknown_outcome(readable.error());
+  const auto verified = verifier->check(*this, line);
+  if (verified) return received;
+  const auto& failure = verified.error();
+  return failure.code == errc::damaged ? failure : with_unknown_outcome(failure);
 }
 
 result<http_response> connection::submit_lines(std::string lines, const parameters& query,

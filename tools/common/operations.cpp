@@ -7,9 +7,11 @@ namespace tallymesh::tally {
 
 result<client::receipt> perform(client::connection& client, const client::operation& request) {
   auto receipt = client.submit(request);
-  if (receipt || receipt.error().code != errc::unavailable) return receipt;
-  // The operation may have arrived. Sending it with a new id could execute it twice.
+  if (receipt) return receipt;
   auto failure = receipt.error();
+  // A node's own "unavailable" has the status 503, and so the code `overloaded`.
+  if (failure.code != errc::unavailable && failure.reason != "unavailable") return failure;
+  // The operation may have arrived. Sending it with a new id could execute it twice.
   failure.context += failure.reason == "pending"
                          ? "; check it later with"
                          : "; to see whether operation " + request.id + " was executed, run";

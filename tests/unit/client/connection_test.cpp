@@ -228,6 +228,28 @@ BOOST_AUTO_TEST_CASE(an_unsigned_operation_is_repeated_unchanged_at_the_first_ga
   BOOST_TEST(elsewhere == 0);
 }
 
+BOOST_AUTO_TEST_CASE(an_operation_that_may_be_executed_does_not_look_refused) {
+  struct verifier_without_proofs final : receipt_verifier {
+    result<void> expect(connection&, std::string_view, bool) override { return {}; }
+    result<void> check(connection&, std::string_view) override {
+      return make_error(errc::overloaded, "not signed yet");
+    }
+  };
+  const auto error_after = [](const server_answer& answer) {
+    server gate([&](const received_request&) { return answer; });
+    auto target = gate.target();
+    target.verifier = std::make_shared<verifier_without_proofs>();
+    const auto received = connection(target).submit({"a", "b"});
+    BOOST_REQUIRE(!received.has_value());
+    return received.error().code;
+  };
+  const auto executed = api::to_json(api::receipt{.height = 7, .ok = true});
+  BOOST_TEST((error_after({200, executed}) == errc::unavailable));
+  BOOST_TEST((error_after({200, "<html>"}) == errc::unavailable));
+  BOOST_TEST((error_after(problem_answer(500, "internal")) == errc::unavailable));
+  BOOST_TEST((error_after(problem_answer(400, "wrong_type")) == errc::malformed));
+}
+
 BOOST_AUTO_TEST_CASE(a_connection_reads_its_own_writes_at_the_next_gateway) {
   server first([&](const received_request& x) {
     return x.method == "POST"

@@ -76,12 +76,13 @@ exit_code submit_and_print(const gateway_options& at, const verify_options& veri
   const auto receipt = perform(client, request);
   if (!receipt) {
     report(receipt.error());
-    // With these two errors, the operation may have been executed: the node has not answered,
+    // With these errors, the operation may have been executed: the node has given no result,
     // or --verify could not confirm its receipt. So they must not get the exit code of a
     // refusal.
     const auto code = receipt.error().code;
-    return code == errc::unavailable || code == errc::damaged ? exit_code::failed
-                                                              : exit_code::differs;
+    const bool is_unknown =
+        code == errc::unavailable || code == errc::overloaded || code == errc::damaged;
+    return is_unknown ? exit_code::failed : exit_code::differs;
   }
   if (args.json())
     print_json(*receipt);
