@@ -405,7 +405,8 @@ result<api::nothing> connection::reset_login(std::string_view account) {
 }
 
 result<api::credential_list> connection::credentials() {
-  return read<api::credential_list>("/v1/credentials");
+  return call<api::credential_list>({.path = read_path("/v1/credentials", {})},
+                                    retry::at_first);
 }
 
 result<api::share_page> connection::share_keys(std::string_view reader, const parameters& query,

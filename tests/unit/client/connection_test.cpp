@@ -205,6 +205,13 @@ BOOST_AUTO_TEST_CASE(a_query_goes_to_the_next_gateway_and_stays_there) {
   BOOST_TEST(refused == 1);
 }
 
+BOOST_AUTO_TEST_CASE(credentials_come_from_the_first_gateway_only) {
+  server own([](const received_request&) { return server_answer{503, "{}"}; });
+  server other([](const received_request&) { return server_answer{200, "[]"}; });
+  connection mesh(std::vector{own.target(), other.target()});
+  BOOST_TEST(!mesh.credentials().has_value());
+}
+
 BOOST_AUTO_TEST_CASE(an_unsigned_operation_is_repeated_unchanged_at_the_first_gateway_only) {
   std::vector<std::string> bodies;
   server own([&](const received_request& request) {
