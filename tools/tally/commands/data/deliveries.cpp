@@ -72,7 +72,9 @@ public:
     // The key is missing if this account cannot read the row.
     const auto unnamed =
         "hidden, " + text_at(row, "party") + " " + std::to_string(number_at(row, "number"));
-    auto& [height, deliveries] = all_[{text_at(row, "table"), text_at(row, "row", unnamed)}];
+    const record subject{text_at(row, "table"), text_at(row, "row", unnamed)};
+    if (!takes_new_rows && !all_.contains(subject)) return;
+    auto& [height, deliveries] = all_[subject];
     height = std::max(height, number_at(row, "height"));
     auto& newest = deliveries[to];
     if (number_at(row, "number") >= newest.number)
@@ -96,6 +98,7 @@ public:
   std::set<std::string> departed;              ///< parties that have left
   std::map<std::string, std::int64_t> applied; ///< of each inbox
   bool is_truncated = false;                   ///< some rows were left out
+  bool takes_new_rows = true; ///< if not, `add` only completes the rows that are kept
 
 private:
   void keep_newest() {
@@ -163,6 +166,19 @@ result<void> read_late(client::connection& client, std::int64_t now, delivery_ma
     TALLYMESH_CHECK(
         client.each_row(deliveries_table, {{"party", party}, {"state", "open"}}, add_if_late));
   return {};
+}
+
+/// Deliveries come party by party. So the matrix can drop a row as old, and get it back with a
+/// new delivery to a later party, but without the earlier ones. A second reading adds these.
+result<void> read_matrix(client::connection& client, const delivery_options& options,
+                         std::int64_t now, delivery_matrix& into) {
+  const auto read = [&] {
+    return options.late ? read_late(client, now, into) : read_all(client, options, into);
+  };
+  TALLYMESH_CHECK(read());
+  if (!into.is_truncated) return {};
+  into.takes_new_rows = false;
+  return read();
 }
 
 cell cell_of(const delivery& delivery, std::int64_t now) {
@@ -237,7 +253,7 @@ exit_code run_deliveries(const delivery_options& options, const invocation& args
   client::connection client(at->target);
   const auto now = wall_clock_ms();
   delivery_matrix all(options);
-  const auto read = options.late ? read_late(client, now, all) : read_all(client, options, all);
+  const auto read = read_matrix(client, options, now, all);
   if (!read) return report(read.error());
   all.finish();
   if (args.json())
