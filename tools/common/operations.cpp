@@ -91,12 +91,18 @@ result<std::vector<json::value>> list_table(client::connection& client, std::str
                                             const client::parameters& conditions,
                                             std::size_t max_rows) {
   std::vector<json::value> all;
-  const auto keep = [&](const client::row& row) {
-    all.push_back(row.fields);
-    return all.size() < max_rows;
-  };
-  TALLYMESH_CHECK(client.each_row(table, conditions, keep,
-                                  std::min(client::connection::max_page_rows, max_rows)));
+  api::row_page page;
+  do {
+    auto query = conditions;
+    query.emplace_back("limit",
+                       std::min(client::connection::max_page_rows, max_rows - all.size()));
+    // The first page has neither. Later pages are read at its height, so that sums add up.
+    query.emplace_back("after", page.next);
+    query.emplace_back("at", page.height);
+    TALLYMESH_TRY(page, client.row_page(table, query));
+    for (auto& entry : page.rows)
+      all.push_back(std::move(entry.row.json));
+  } while (page.next && all.size() < max_rows);
   return all;
 }
 

@@ -28,7 +28,8 @@ exit_code act(const gateway_options& where, std::string_view contract, std::stri
 exit_code act(client::connection& client, const client::operation& request,
               const invocation& args);
 
-/// The fields of the rows that connection::each_row visits.
+/// The fields of the rows that `conditions` select, as in connection::each_row. All are of one
+/// block, unless an index selects them.
 result<std::vector<json::value>> list_table(client::connection& client, std::string_view table,
                                             const client::parameters& conditions = {},
                                             std::size_t max_rows = SIZE_MAX);

@@ -1,5 +1,7 @@
 // The comparison of nodes, and printed output.
+#include "tests/unit/client/server.hpp"
 #include "tools/common/cli.hpp"
+#include "tools/common/operations.hpp"
 #include "tools/tally/comparison.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -110,6 +112,25 @@ BOOST_AUTO_TEST_CASE(numbers_and_durations_are_readable) {
   BOOST_TEST(duration_text(std::chrono::milliseconds(850)) == "850 ms");
   BOOST_TEST(duration_text(std::chrono::milliseconds(12'340)) == "12.3 s");
   BOOST_TEST(duration_text(std::chrono::milliseconds(245'000)) == "4 min 5 s");
+}
+
+BOOST_AUTO_TEST_CASE(balances_on_several_pages_are_read_at_one_height) {
+  const auto page = [](const std::string& balance, const std::string& rest) {
+    return client::fixture::server_answer{
+        200, R"({"rows":[{"key":["a"],"identity":"1-0","row":{"balance":")" + balance + "\"}}],"
+                 + rest + "}"};
+  };
+  client::fixture::server gate([&](const client::fixture::received_request& request) {
+    if (request.path.find("after=c") == std::string::npos)
+      return page("5", R"("next":"c","height":7)");
+    if (request.path.find("at=7") != std::string::npos)
+      return page("-5", R"("next":null,"height":7)");
+    return page("-6", R"("next":null,"height":8)"); // after a further transfer
+  });
+  client::connection node(gate.target());
+  const auto accounts = list_table(node, "settlement.accounts").value();
+  BOOST_TEST(accounts.size() == 2u);
+  BOOST_TEST(sum_of_balances(accounts).value_or("none") == "0.0000");
 }
 
 BOOST_AUTO_TEST_CASE(balances_are_added_up_exactly) {

@@ -123,7 +123,6 @@ result<std::optional<std::vector<std::string>>> find_imbalances(const std::strin
   imbalances.emplace();
   for (const auto& each : *currencies) {
     const auto name = text_at(each, "currency");
-    // Up to 1,000 rows are one page, so that all balances have the same height.
     const auto accounts =
         list_table(client, "settlement.accounts", {{"currency", name}}, limits::max_members);
     if (!accounts) return accounts.error();
