@@ -2,6 +2,7 @@
 #include "contracts/execution/test_runner.hpp"
 #include "tools/common/contract/contract_files.hpp"
 #include "tools/common/contract/differences.hpp"
+#include "tools/common/contract/proposals.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -160,6 +161,23 @@ BOOST_AUTO_TEST_CASE(two_texts_are_compared_like_diff_does) {
   check_contains(shown, "\n-b\n");
   BOOST_TEST(shown.find('\x1b') == shown.npos);
   BOOST_TEST(text_difference("a\n", "old", "a\n", "new") == "");
+}
+
+BOOST_AUTO_TEST_CASE(a_version_number_never_selects_the_digest_of_another_version) {
+  const std::vector<boost::json::value> versions{
+      boost::json::parse(R"({"version": 1, "digest": "0b0000000000"})"),
+      boost::json::parse(R"({"version": 2, "digest": "1f0000000000"})"),
+      boost::json::parse(R"({"version": 3, "digest": "1fa000000000"})"),
+      boost::json::parse(R"({"version": 4, "digest": "712345678900"})")};
+  const auto selected = [&](const std::string& version) {
+    const auto found = select_version(versions, "orders", version);
+    return found ? *found : std::string("none");
+  };
+  BOOST_TEST(selected("1") == "0b0000000000");
+  BOOST_TEST(selected("1fa") == "1fa000000000");
+  BOOST_TEST(selected("71234567") == "712345678900");
+  for (const auto* unclear : {"7", "1f", ""})
+    BOOST_TEST(selected(unclear) == "none");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -291,20 +291,34 @@ result<json::value> read_proposal(client::connection& client, const std::string&
   return details;
 }
 
+result<std::string> select_version(const std::vector<json::value>& versions,
+                                   const std::string& name, const std::string& version) {
+  std::vector<std::string> digests;
+  for (const auto& each : versions)
+    if (std::to_string(number_at(each, "version")) == version)
+      digests.push_back(text_at(each, "digest"));
+  // Digests can begin with decimal digits too. A short number must not select one, or a
+  // mistyped version would find another version instead of an error.
+  constexpr std::size_t min_numeric_prefix = 8;
+  const bool is_only_number = version.size() < min_numeric_prefix
+                              && version.find_first_not_of("0123456789") == version.npos;
+  if (digests.empty() && !is_only_number)
+    for (const auto& each : versions)
+      if (text_at(each, "digest").starts_with(version))
+        digests.push_back(text_at(each, "digest"));
+  if (digests.size() == 1) return digests.front();
+  const auto problem = digests.empty() ? " never had a version " + version + " in force"
+                                       : " has had several versions that match " + version
+                                             + ", so give more of the digest";
+  return make_error(errc::not_found,
+                    name + problem + "; see `tally contract history " + name + "`");
+}
+
 result<std::string> digest_of_version(client::connection& client, const std::string& name,
                                       const std::string& version) {
   TALLYMESH_TRY(const auto versions,
                 list_table(client, "mesh.versions", {{"contract", name}}, max_versions));
-  std::string source_digest;
-  for (const auto& each : versions)
-    if (std::to_string(number_at(each, "version")) == version
-        || text_at(each, "digest").starts_with(version))
-      source_digest = text_at(each, "digest");
-  if (source_digest.empty())
-    return make_error(errc::not_found, name + " never had a version " + version
-                                           + " in force; see `tally contract history " + name
-                                           + "`");
-  return source_digest;
+  return select_version(versions, name, version);
 }
 
 } // namespace tallymesh::tally

@@ -26,8 +26,11 @@ std::string state_text(const json::value& proposal);
 void print_next_steps(const json::value& proposal);
 void print_proposal(const json::value& proposal);
 
-/// Finds a version that was in force by its number or the start of its digest. Errors:
-/// not_found.
+/// The digest of the row of mesh.versions that has this number, or else whose digest starts so.
+/// Errors: not_found, also if several rows match.
+result<std::string> select_version(const std::vector<json::value>& versions,
+                                   const std::string& contract, const std::string& version);
+/// The same among all versions of the contract that were in force.
 result<std::string> digest_of_version(client::connection& client, const std::string& contract,
                                       const std::string& version);
 
