@@ -285,6 +285,25 @@ BOOST_FIXTURE_TEST_CASE(endless_answers_of_a_node_do_not_delay_commands, hostile
   caf::anon_send_exit(endless, caf::exit_reason::user_shutdown);
 }
 
+BOOST_FIXTURE_TEST_CASE(a_line_ends_at_a_comment_a_failed_use_or_quit, hostile_node) {
+  tally::mesh_client client(mesh, operator_key, {0});
+  tally::shell_session session{mesh, client, {}, {0}, {0}};
+  const auto reaches_help = [&](const std::string& before) {
+    const captured seen;
+    tally::run_line(session, before + "; help");
+    return seen.text().find("what it does") != std::string::npos;
+  };
+  BOOST_TEST(reaches_help("use hq"));
+  BOOST_TEST(reaches_help("watch")); // fails, but selects no nodes
+  BOOST_TEST(!reaches_help("# disabled: use hq"));
+  BOOST_TEST(!reaches_help("use hq # why"));
+  BOOST_TEST(!reaches_help("use hqq"));
+  BOOST_TEST(!reaches_help("usr hq"));
+  BOOST_TEST(!session.has_quit);
+  BOOST_TEST(!reaches_help("use hq; quit"));
+  BOOST_TEST(session.has_quit);
+}
+
 BOOST_AUTO_TEST_CASE(json_for_a_terminal_contains_no_control_characters) {
   BOOST_TEST(tally::harmless_json("{\"a\":\"x\xc2\x9b"
                                   "2J\x7f\xe2\x80\xae\"}")

@@ -183,9 +183,32 @@ bool run_command(shell_session& session, words input) {
                 + (suggestion.empty() ? "; `help` lists them"
                                       : "; did you mean `" + suggestion + "`?"));
   }
-  if (!entry->run) return true; // `quit`, handled by the main loop
+  if (!entry->run) return true; // `quit`, handled by `run_line`
   input.erase(input.begin());
   return entry->run(session, input);
+}
+
+bool is_quit(const words& command_words) {
+  return command_words.size() == 1
+         && (command_words[0] == "quit" || command_words[0] == "exit");
+}
+
+/// Splits a line at each `;` outside quotes. A word that begins with `#` ends the line.
+std::vector<words> split_commands(std::string_view line) {
+  std::vector<words> out;
+  bool quoted = false;
+  std::size_t first = 0, at = 0;
+  for (; at < line.size(); ++at) {
+    if (line[at] == '"') quoted = !quoted;
+    if (quoted) continue;
+    const bool begins_word = at == first || line[at - 1] == ' ' || line[at - 1] == '\t';
+    if (begins_word && line[at] == '#') break;
+    if (line[at] != ';') continue;
+    out.push_back(split_words(line.substr(first, at - first)));
+    first = at + 1;
+  }
+  out.push_back(split_words(line.substr(first, at - first)));
+  return out;
 }
 
 } // namespace
@@ -193,11 +216,6 @@ bool run_command(shell_session& session, words input) {
 const std::vector<shell_command>& shell_commands() {
   static const auto all = make_commands();
   return all;
-}
-
-bool is_quit(std::string_view line) {
-  const auto tokens = split_words(line);
-  return tokens.size() == 1 && (tokens[0] == "quit" || tokens[0] == "exit");
 }
 
 const shell_command* find_command(std::string_view name) {
@@ -208,11 +226,16 @@ const shell_command* find_command(std::string_view name) {
 
 bool run_line(shell_session& session, std::string_view line) {
   bool succeeded = true;
-  while (!line.empty()) {
-    const auto one = line.substr(0, line.find(';'));
-    line.remove_prefix(std::min(one.size() + 1, line.size()));
-    if (is_quit(one)) break;
-    succeeded = run_command(session, split_words(one)) && succeeded;
+  for (const auto& each : split_commands(line)) {
+    if (is_quit(each)) {
+      session.has_quit = true;
+      break;
+    }
+    if (run_command(session, each)) continue;
+    // The line goes on after most failures, so that `tree; links` shows both although a node is
+    // down. But after a failed or mistyped `use`, it would act on the wrong nodes.
+    if (each[0] == "use" || find_command(each[0]) == nullptr) return false;
+    succeeded = false;
   }
   return succeeded;
 }

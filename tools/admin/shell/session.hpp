@@ -27,6 +27,7 @@ struct shell_session {
 
   std::set<node_index> without_vote = {};
   bool has_found_problems = false; ///< set by `why`; decides the exit code
+  bool has_quit = false;           ///< set by `quit`
 
   /// Limits number and length, because names come from a node.
   void remember_actor(const std::string& name) {
@@ -51,8 +52,8 @@ struct shell_command {
 const std::vector<shell_command>& shell_commands();
 const shell_command* find_command(std::string_view name);
 
-bool is_quit(std::string_view line);
-/// Runs commands separated by `;`, up to `quit`. False if one failed.
+/// Runs commands separated by `;`, up to a comment, `quit`, a failed `use` or an unknown
+/// command. False if one failed.
 bool run_line(shell_session& session, std::string_view line);
 /// Completions of `text`, given the words before it.
 std::vector<std::string> candidates(const shell_session& session, const words& before,

@@ -104,12 +104,12 @@ exit_code run_interactive(shell_session& session) {
     return candidates(session, split_words(before), typed);
   };
   line_editor editor(complete_word, history_file());
-  for (;;) {
+  while (!session.has_quit) {
     for (const auto& each : session.client.take_notices())
       std::cout << painted(colour::yellow, "* " + printable(each)) << '\n';
     std::cout << std::flush;
     const auto line = editor.read(prompt_of(session));
-    if (!line || is_quit(*line)) break;
+    if (!line) break;
     run_line(session, *line);
   }
   return exit_code::ok;
@@ -121,7 +121,7 @@ exit_code outcome_of(const shell_session& session) {
 
 /// Runs a script from standard input and stops at the first error.
 exit_code run_script(shell_session& session) {
-  for (std::string line; std::getline(std::cin, line) && !is_quit(line);)
+  for (std::string line; !session.has_quit && std::getline(std::cin, line);)
     if (!run_line(session, line)) return exit_code::failed;
   return outcome_of(session);
 }
