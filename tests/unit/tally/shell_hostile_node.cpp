@@ -144,6 +144,23 @@ caf::behavior random_introspector(caf::event_based_actor* self, std::uint64_t se
   };
 }
 
+/// Gives the same answer to each question.
+caf::behavior constant_introspector(caf::event_based_actor* self, const value_map& body) {
+  self->set_default_handler(caf::drop);
+  const auto handles = std::make_shared<operator_handles>();
+  return {
+      on_operator_up(handles),
+      on_operator_down(handles),
+      [=](frame_atom, std::uint64_t serial, const shared_frame& frame) {
+        const auto asked = introspection::open_question(*frame);
+        if (!asked) return;
+        const introspection::answer reply{asked->number, true, {}, body};
+        self->send((*handles)[serial], frame_atom::value,
+                   std::make_shared<const bytes>(make_frame(reply)));
+      },
+  };
+}
+
 #ifndef NDEBUG
 /// This build is many times slower, and a node disconnects a shell that cannot keep up.
 constexpr std::chrono::milliseconds flood_pause{50};
@@ -302,6 +319,30 @@ BOOST_FIXTURE_TEST_CASE(a_line_ends_at_a_comment_a_failed_use_or_quit, hostile_n
   BOOST_TEST(!session.has_quit);
   BOOST_TEST(!reaches_help("use hq; quit"));
   BOOST_TEST(session.has_quit);
+}
+
+BOOST_FIXTURE_TEST_CASE(the_last_bucket_of_a_histogram_has_no_upper_bound, hostile_node) {
+  introspection::actor_details details;
+  auto& kind = details.kinds.emplace_back();
+  kind.count = 2;
+  kind.buckets[3] = kind.buckets.back() = 1;
+  const auto introspector =
+      target.system().spawn([body = to_map(details)](caf::event_based_actor* self) {
+        return constant_introspector(self, body);
+      });
+  caf::anon_send(target.links, operators_atom::value, introspector);
+  std::string text;
+  {
+    tally::mesh_client client(mesh, operator_key, {0});
+    client.wait_for({0}, std::chrono::seconds(10));
+    tally::shell_session session{mesh, client, {}, {0}, {0}};
+    const captured seen;
+    tally::run_line(session, "info consensus");
+    text = seen.text();
+  }
+  caf::anon_send_exit(introspector, caf::exit_reason::user_shutdown);
+  BOOST_TEST(text.find("< 8 us") != text.npos, text);
+  BOOST_TEST(text.find("> 4") != text.npos, text);
 }
 
 BOOST_AUTO_TEST_CASE(json_for_a_terminal_contains_no_control_characters) {

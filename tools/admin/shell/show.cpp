@@ -110,18 +110,19 @@ std::string histogram_line(std::span<const std::int64_t> buckets) {
   return out;
 }
 
-/// The quantile `share` of a histogram, as the upper bound of its bucket in microseconds.
-/// Bucket b counts the durations below 2^b us (meter.hpp).
-std::int64_t quantile_us(std::span<const std::int64_t> buckets, double share) {
+/// The quantile `share` of a histogram, as a bound of its bucket. Bucket b counts the durations
+/// below 2^b us (meter.hpp). The last one counts all longer ones, so it has only a lower bound.
+std::string quantile_text(std::span<const std::int64_t> buckets, double share) {
   std::int64_t all = 0, seen = 0;
   for (const auto count : buckets)
     all += count;
   for (std::size_t b = 0; b < buckets.size(); ++b) {
     seen += buckets[b];
     if (all > 0 && static_cast<double>(seen) >= share * static_cast<double>(all))
-      return std::int64_t{1} << b;
+      return b + 1 < buckets.size() ? "< " + us_text(std::int64_t{1} << b)
+                                    : "> " + us_text((std::int64_t{1} << b) / 2);
   }
-  return 0;
+  return "-";
 }
 
 std::string names(const shell_session& session, const std::vector<std::int64_t>& indexes) {
@@ -339,10 +340,8 @@ bool show_actor(shell_session& session, const words& args) {
           const auto count = std::max<std::int64_t>(kind.count, 1);
           const auto& buckets = kind.buckets;
           lines.push_back({kind.kind, count_text(kind.count), us_text(kind.busy_us),
-                           us_text(kind.busy_us / count),
-                           "< " + us_text(quantile_us(buckets, 0.5)),
-                           "< " + us_text(quantile_us(buckets, 0.99)),
-                           "|" + histogram_line(buckets) + "|"});
+                           us_text(kind.busy_us / count), quantile_text(buckets, 0.5),
+                           quantile_text(buckets, 0.99), "|" + histogram_line(buckets) + "|"});
         }
         if (lines.empty()) return;
         std::cout << '\n';
