@@ -87,7 +87,7 @@ private:
   bool is_json_;
 };
 
-void start_logging(const configs::node_config& config) {
+result<void> start_logging(const configs::node_config& config) try {
   spdlog::sink_ptr sink;
   if (config.log.file.empty())
     sink = std::make_shared<spdlog::sinks::stderr_color_sink_mt>();
@@ -109,6 +109,9 @@ void start_logging(const configs::node_config& config) {
   logger->set_level(level_of(config.log.level));
   logger->flush_on(spdlog::level::trace);
   spdlog::set_default_logger(std::move(logger));
+  return {};
+} catch (const spdlog::spdlog_ex& raised) {
+  return make_error(errc::bad_config, config.file.string() + ": log.file: " + raised.what());
 }
 
 /// S40.6: refuses to start if this release has neither the VM of genesis, nor that of the last
@@ -250,7 +253,8 @@ int run(configs::node_config config, const arguments& options) {
     return config_error(make_error(errc::storage, "cannot create "
                                                       + config.data_directory.string() + ": "
                                                       + failed.message()));
-  start_logging(config);
+  if (const auto started = start_logging(config); !started)
+    return config_error(started.error());
   const auto name = config.node;
   auto context = node::open_context(std::move(config));
   if (!context) {
