@@ -152,12 +152,13 @@ public:
         !done || !*done)
       return done;
     // S19.3: a mesh of one voter cannot grow to two or three, so no new epoch begins until
-    // there are enough candidates. We say so instead of waiting for it.
+    // there are enough candidates. We say so instead of waiting for it. Two or three voters, as
+    // a recovery can leave them, grow one by one.
     const auto planned_voters =
         now().voters() + std::ranges::count_if(now().nodes(), [](const auto& each) {
           return each.role == "candidate";
         });
-    if (votes && planned_voters < now().answer.min_voters)
+    if (votes && now().voters() == 1 && planned_voters < now().answer.min_voters)
       return end(
           "waiting",
           fmt::format("Decided, but a mesh needs {} voters: add {} more, and keep all running",
