@@ -80,7 +80,7 @@ result<gateway> gateway_of(const std::filesystem::path& directory,
   out.target.signer = std::move(signer);
   out.target.token = where.token;
   TALLYMESH_CHECK(set_consistency(out.target, where));
-  if (!out.target.token.empty()) return out;
+  if (!out.target.token.empty() || !where.needs_token) return out;
   TALLYMESH_TRY(auto token, read_saved_token(directory, where.account));
   out.target.token = std::move(token);
   return out;

@@ -32,6 +32,7 @@ struct gateway_options {
   /// what each node has, and have no --consistency.
   void declare_for_nodes(command& to, bool with_node);
   bool is_about_nodes = false;
+  bool needs_token = true; ///< false: no saved token is read
 };
 
 struct gateway {

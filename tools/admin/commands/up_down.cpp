@@ -25,6 +25,7 @@ result<std::vector<gateway>> selected_gateways(const process_options& options,
                                                with_retired which) {
   gateway_options where;
   where.is_about_nodes = true;
+  where.needs_token = false; // we only send signals and ask /readyz
   where.mesh = options.directory.empty() ? options.mesh : options.directory;
   auto all = find_gateways(where, which);
   if (!all || options.node.empty()) return all;
