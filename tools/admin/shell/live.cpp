@@ -20,6 +20,9 @@ namespace {
 
 volatile std::sig_atomic_t interrupted = 0;
 
+/// A century, which the steady clock can still count in nanoseconds.
+constexpr std::int64_t no_timeout_ms = milliseconds(std::chrono::years(100)).count();
+
 /// Reads single keys without echo. Ctrl-C ends the command, not the shell.
 class live_mode {
 public:
@@ -306,7 +309,7 @@ bool live_logs(shell_session& session, const words& command_words) {
   arguments.follow = follows;
   if (const auto level = take_option(args, "--level")) arguments.level = *level;
   const auto limit = take_option(args, "--timeout");
-  const auto limit_ms = limit ? duration_ms(*limit) : std::optional<std::int64_t>(INT32_MAX);
+  const auto limit_ms = limit ? duration_ms(*limit) : std::optional(no_timeout_ms);
   if (args.size() > 1 || !limit_ms)
     return fail("usage: logs [LINES] [--follow] [--level warning] [--timeout 30s]");
   if (!args.empty()) arguments.lines = std::strtol(args[0].c_str(), nullptr, 10);
@@ -386,7 +389,7 @@ bool live_trace(shell_session& session, const words& command_words) {
 bool live_watch(shell_session& session, const words& command_words) {
   auto args = command_words;
   const auto limit = take_option(args, "--timeout");
-  const auto limit_ms = limit ? duration_ms(*limit) : std::optional<std::int64_t>(INT32_MAX);
+  const auto limit_ms = limit ? duration_ms(*limit) : std::optional(no_timeout_ms);
   const auto watched = args.size() == 1 ? parsed_watch(args[0]) : std::nullopt;
   if (!watched || !limit_ms)
     return fail(
