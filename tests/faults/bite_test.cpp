@@ -101,6 +101,23 @@ BOOST_AUTO_TEST_CASE(a_script_fails_without_stored_votes_and_is_reduced) {
   BOOST_TEST(timeline.find("VIOLATION") != timeline.npos);
 }
 
+BOOST_AUTO_TEST_CASE(the_reduced_script_of_a_stall_keeps_its_load_and_its_cause) {
+  const auto stalling = parse_script("name \"two of four are killed\"\n"
+                                     "nodes n1..n4\n"
+                                     "load n1..n4 rate 10/s\n"
+                                     "at 1s kill {n1 n2}\n"
+                                     "at 2s live within 4s\n"
+                                     "at 7s heal\n"
+                                     "within 60s after heal converged\n",
+                                     "stall.fault");
+  BOOST_REQUIRE(stalling.has_value());
+  const auto failed = run_simulated(*stalling, simulated_options{1, check_order, {}});
+  BOOST_REQUIRE(!failed.passed());
+  const auto reduced = reduce_failure(*stalling, failed, check_order).reduced.text();
+  for (const auto* kept : {"rate 10/s", "kill {n1 n2}", "live within 4s"})
+    BOOST_TEST(reduced.find(kept) != reduced.npos, reduced);
+}
+
 BOOST_AUTO_TEST_CASE(a_partition_does_not_heal_without_pushes_after_status) {
   const auto script = read("leader_killed_minority_cut_off.fault");
   const without pushes(tallymesh::rule::s14_pushes);

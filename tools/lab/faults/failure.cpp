@@ -14,8 +14,10 @@ namespace {
 constexpr std::uint64_t seeds_tried = 12;
 constexpr std::size_t trace_lines_kept = 20'000;
 
+/// Findings that belong to no check can only be told apart by their rule.
 bool same_check(const simulated_outcome& a, const simulated_outcome& b) {
-  return a.findings.front().violated == b.findings.front().violated;
+  const auto &first = a.findings.front(), &second = b.findings.front();
+  return first.violated == second.violated && (first.violated || first.rule == second.rule);
 }
 
 std::optional<simulated_outcome> failing_run(const script& script,

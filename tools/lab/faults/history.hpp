@@ -54,6 +54,7 @@ struct ledger_copy {
 struct finding {
   std::optional<check> violated; ///< none: the error belongs to no check
   std::string text;
+  std::string rule = {}; ///< of the simulator, such as "live within 5s"
 };
 /// The check, if there is one, and the text.
 std::string to_string(const finding& found);

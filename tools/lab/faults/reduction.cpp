@@ -29,6 +29,20 @@ std::size_t count_removable(const script& script) {
       std::count_if(script.statements.begin(), script.statements.end(), is_removable));
 }
 
+/// A `live` check fails if there are no operations, however healthy the mesh is. So a script
+/// keeps its loads as long as it has such a check.
+bool starves_live_check(const script& original, const script& candidate) {
+  const auto loads = [](const script& counted) {
+    return std::ranges::count(counted.statements, statement::kind::load, &statement::type);
+  };
+  const auto is_live_check = [](const statement& each) {
+    return (each.type == statement::kind::at || each.type == statement::kind::every)
+           && each.does.kind == verb::live;
+  };
+  return loads(candidate) < loads(original)
+         && std::ranges::any_of(candidate.statements, is_live_check);
+}
+
 } // namespace
 
 script reduce(script failing, const std::function<bool(const script&)>& fails,
@@ -41,7 +55,7 @@ script reduce(script failing, const std::function<bool(const script&)>& fails,
       if (runs == max_runs) return failing;
       ++runs;
       auto candidate = without(failing, first, size);
-      if (fails(candidate)) {
+      if (!starves_live_check(failing, candidate) && fails(candidate)) {
         // The next statements have moved up to `first`, so it stays.
         failing = std::move(candidate);
         shorter = true;

@@ -46,7 +46,8 @@ finding to_finding(const simulation::violation& violation) {
           "at " + duration_text(std::chrono::milliseconds(violation.at_ms)) + ", "
               + (violation.node < 0 ? std::string("the mesh")
                                     : "n" + std::to_string(violation.node + 1))
-              + ": [" + violation.rule + "] " + count_from_one(violation.text)};
+              + ": [" + violation.rule + "] " + count_from_one(violation.text),
+          violation.rule};
 }
 
 } // namespace
