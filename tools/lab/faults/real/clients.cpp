@@ -10,7 +10,6 @@
 namespace tallymesh::faults {
 
 constexpr std::size_t max_at_once = 100;
-constexpr std::uint64_t max_filler = 4000; ///< limit of the field in the contract
 constexpr std::chrono::milliseconds answer_within{3000}, again_after{150};
 
 std::string random_id(simulation::random_source& chance) {
@@ -22,7 +21,7 @@ std::string random_id(simulation::random_source& chance) {
 }
 
 static std::string filler(std::uint64_t size_bytes) {
-  return std::string(static_cast<std::size_t>(std::min(size_bytes, max_filler)), 'x');
+  return std::string(static_cast<std::size_t>(std::min(size_bytes, max_filler_bytes)), 'x');
 }
 
 std::string operation_line(const std::string& id, std::uint64_t size_bytes) {

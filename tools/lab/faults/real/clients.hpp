@@ -83,6 +83,8 @@ private:
   client_history history_;
 };
 
+/// The limit of the field in the contract. Larger sizes are cut to it.
+constexpr std::uint64_t max_filler_bytes = 4000;
 /// A line of NDJSON that stores one row.
 std::string operation_line(const std::string& id, std::uint64_t size_bytes);
 std::string random_id(simulation::random_source& chance);

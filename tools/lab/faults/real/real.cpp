@@ -255,6 +255,10 @@ result<real_outcome> real_run::run() {
                || kind == verb::line;
       }))
     not_applied_.insert("lines to added nodes are not disturbed");
+  for (const auto& each : script_.statements)
+    if (each.type == statement::kind::load && each.puts.size_bytes > max_filler_bytes)
+      not_applied_.insert("the size of a load is cut to " + std::to_string(max_filler_bytes)
+                          + " bytes, because its contract takes no more");
 
   outcome_.operations = history.entries().size();
   outcome_.acknowledged = history.acknowledgements();
