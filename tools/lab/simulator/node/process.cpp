@@ -151,6 +151,7 @@ std::string process::why_not_quiet(std::int64_t now_us, std::int64_t for_us) con
 
 void process::put_back(const model_disk& copy, bool with_votes) {
   disk_ = copy;
+  disk_.has_quotas = home_.has_quotas(); // an empty disk does not know the strategy
   if (!with_votes) lose_vote_log();
   accepted_.clear();
   promised_.clear(); // operations that were only on the old disk may be lost
