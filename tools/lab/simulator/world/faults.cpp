@@ -159,6 +159,9 @@ void world::jump_clock() {
   });
 }
 
+/// If a second such fault begins during the first and ends after it, it restores the slow
+/// values of the first, and the disk stays slow for the rest of the run. Recorded seeds can
+/// depend on this (KNOWN_DEFECTS.md).
 void world::slow_disk() {
   if (auto* process = pick_running()) {
     count(fault::slow_disk);
