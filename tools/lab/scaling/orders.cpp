@@ -63,17 +63,18 @@ block_result order_flow::execute(const block& final_block,
   for (const auto& batch : batches)
     for (std::uint32_t i = 0; i < batch->content.operations.size(); ++i) {
       const auto& ordered = batch->content.operations[i];
-      if (!ordered_.insert(ordered.id).second) continue;
-      const auto author = author_of(ordered, batch->content.lane);
       const auto gas = ordered.contract == "orders" ? costs_.step_gas : confirmation_gas;
+      if (!ordered_gas_.emplace(ordered.id, gas).second) continue;
+      const auto author = author_of(ordered, batch->content.lane);
       const auto granted = scheduler_.grant_for(author, ordered);
       if (granted.gas > 0) run(author, ordered.id, gas, granted, result);
       if (granted.gas < gas)
         scheduler_.defer(author, {*batch, i, &origin_key}, granted.is_reserved);
     }
   while (const auto* next = scheduler_.next()) {
-    run(next->author, next->id, costs_.step_gas, {contracts::default_operation_gas}, result);
-    scheduler_.remove(*next, costs_.step_gas);
+    const auto gas = ordered_gas_.at(next->id);
+    run(next->author, next->id, gas, {contracts::default_operation_gas}, result);
+    scheduler_.remove(*next, gas);
   }
   execution usage;
   scheduler_.end_block(usage, mesh_);

@@ -45,7 +45,8 @@ private:
   simulation::random_source chance_{1};
   std::uint64_t steps_ = 0;
   std::set<node_index> recipients_;
-  std::set<operation_id> ordered_; ///< an observer can send an operation to several voters
+  /// The gas of each ordered operation. An observer can send one to several voters.
+  std::map<operation_id, std::uint64_t> ordered_gas_;
 };
 
 } // namespace tallymesh::tally::scaling
