@@ -51,12 +51,14 @@ load_result generator::run(const std::string& title, record_range records, doubl
   std::vector<std::size_t> finished;
   const auto start_s = now_s();
   auto last_response_s = start_s;
+  auto last_idle_s = start_s; // when no request was in flight, so no response was due
   // In an open loop, latency begins when a request is due, even if no client is free then.
   const auto due_s = [&] { return rate > 0 ? start_s + out.operations / rate : now_s(); };
   const auto has_more = [&] {
     return out.operations < records.count && due_s() < start_s + seconds;
   };
   while (has_more() || idle.size() < shape_.clients) {
+    if (idle.size() == shape_.clients) last_idle_s = now_s();
     for (; !idle.empty() && has_more() && (rate == 0 || due_s() <= now_s()); idle.pop_front()) {
       record_range next{records.first + out.operations,
                         std::min(shape_.request_rows, records.count - out.operations),
@@ -74,7 +76,8 @@ load_result generator::run(const std::string& title, record_range records, doubl
     // response lets us go on.
     receive(!idle.empty() && has_more() ? due_s() - now_s() : INFINITY, finished);
     const auto time_s = now_s();
-    if (time_s - last_response_s > 60) fail(title + ": no response for 60 s");
+    if (time_s - std::max(last_response_s, last_idle_s) > 60)
+      fail(title + ": no response for 60 s");
     for (const auto client : finished) {
       out.latencies_s.push_back(time_s - began_s[client]);
       out.max_gap_s = std::max(out.max_gap_s, time_s - last_response_s);
