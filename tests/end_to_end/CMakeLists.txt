@@ -253,7 +253,7 @@ sync_test(type_pairs type_pairs)
 extended(end_to_end_sync_type_pairs)
 test_size(pgbench_s 15 15 300)
 sync_test(adoption applications postgresql ${pgbench_s} columns cascades declared_keys derived_table owners_with_the_log open_types
-  narrow_columns secret_values personal_columns)
+  narrow_columns secret_values keys_with_owners personal_columns)
 foreach(database postgresql mariadb sqlite)
   sync_test(${database}_applications applications ${database} ${pgbench_s})
   extended(end_to_end_sync_${database}_applications)

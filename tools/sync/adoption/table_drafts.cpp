@@ -138,6 +138,10 @@ public:
       return unsupported(
           "it has more than 256 columns; keep some local with --except TABLE.COLUMN");
     if (!key.empty()) set_key(key, owner);
+    if (table_.key.size() > contracts::max_key_fields)
+      return unsupported("with the owner " + owner + ", its key would have more than "
+                         + std::to_string(contracts::max_key_fields)
+                         + " columns; give it a shorter key, or one that has this column");
     add_indexes();
     return std::move(table_);
   }
@@ -210,7 +214,10 @@ private:
       const auto local = table_.key;
       const bool was_in_key = std::erase(table_.key, owner) > 0;
       table_.key.insert(table_.key.begin(), owner);
-      if (!was_in_key) add_index(local, /*is_unique=*/true);
+      const auto why_not = was_in_key ? "" : add_index(local, /*is_unique=*/true);
+      if (!why_not.empty())
+        table_.comments.push_back("There is no unique index on " + joined(local) + ", which "
+                                  + why_not + ". So two owners can store the same values.");
     }
     for (const auto& name : table_.key) {
       auto& type = table_.find(name)->type;
