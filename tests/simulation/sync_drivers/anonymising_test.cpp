@@ -422,39 +422,73 @@ BOOST_AUTO_TEST_CASE(a_copy_confirms_no_order_for_a_row_that_it_has_sent_but_may
              == std::vector<std::string>{"kept"});
 }
 
-BOOST_AUTO_TEST_CASE(a_discarded_duplicate_of_a_declared_key_does_not_confirm_an_erasure) {
-  mesh chain{R"(return { contract = "shop", version = 1, tables = {
-    people = { key = {"login"}, fields = { login = text{max=20}, name = text{max=20} },
-               read = {"anyone"}, store = {"anyone"}, delete = {"anyone"}, erase = {"anyone"} } } })",
-             {"guest-ours", "guest-member"}};
-  settings file;
-  file.tables = {{"shop.people", "people", direction::capture}};
-  file.tables[0].columns = {"login", "name"};
-  file.tables[0].key = {"login"};
-  organisation ours{chain, "guest-ours", file, [] { return fault::none; }};
-  const auto settle = [&] {
+namespace {
+
+/// A table that only sends. No index enforces its key, and it has the row of "ada".
+struct table_with_declared_key {
+  static settings file() {
+    settings declared;
+    declared.tables = {{"shop.people", "people", direction::capture}};
+    declared.tables[0].columns = {"login", "name"};
+    declared.tables[0].key = {"login"};
+    return declared;
+  }
+  table_with_declared_key() {
+    ours.commit("create table people (login text not null, name text not null);"
+                "insert into people values ('ada', 'SECRET')");
+    settle();
+  }
+  void settle() {
     for (int round = 0; round < 3; ++round) {
       chain.make_block();
       ours.send();
       ours.maintain();
     }
-  };
-  ours.commit("create table people (login text not null, name text not null);"
-              "insert into people values ('ada', 'SECRET')");
-  settle();
-  const boost::json::object order{
-      {"table", "people"}, {"key", boost::json::array{"ada"}}, {"reason", "asked"}};
-  BOOST_TEST_REQUIRE(chain.connect("guest-member").submit({"shop", "erase", order}).value().ok);
-  settle();
+  }
+  void order_erasure() {
+    const boost::json::object order{
+        {"table", "people"}, {"key", boost::json::array{"ada"}}, {"reason", "asked"}};
+    BOOST_TEST_REQUIRE(
+        chain.connect("guest-member").submit({"shop", "erase", order}).value().ok);
+    settle();
+  }
+  void commit_and_discard(const std::string& statement) {
+    ours.commit(statement);
+    settle();
+    BOOST_TEST_REQUIRE(ours.decide({.all = true}, decision::discard).has_value());
+    settle();
+  }
+  std::string stage() { return ours.query("select stage from tally_erasures").at(0); }
 
-  ours.commit("insert into people values ('ada', 'other')");
-  settle();
-  BOOST_TEST_REQUIRE(ours.decide({.all = true}, decision::discard).value() == 1u);
-  settle();
+  mesh chain{R"(return { contract = "shop", version = 1, tables = {
+    people = { key = {"login"}, fields = { login = text{max=20}, name = text{max=20} },
+               read = {"anyone"}, store = {"anyone"}, delete = {"anyone"}, erase = {"anyone"} } } })",
+             {"guest-ours", "guest-member"}};
+  organisation ours{chain, "guest-ours", file(), [] { return fault::none; }};
+};
+
+} // namespace
+
+BOOST_FIXTURE_TEST_CASE(a_discarded_duplicate_of_a_declared_key_does_not_confirm_an_erasure,
+                        table_with_declared_key) {
+  commit_and_discard("insert into people values ('ada', 'other')");
+
+  order_erasure();
 
   BOOST_TEST(ours.query("select 1 from people where name = 'SECRET'").size() == 1u);
-  BOOST_TEST(ours.query("select stage from tally_erasures")
-             == std::vector<std::string>{"kept"});
+  BOOST_TEST(stage() == "kept");
+}
+
+BOOST_FIXTURE_TEST_CASE(the_delete_of_a_duplicate_of_a_declared_key_does_not_confirm_an_erasure,
+                        table_with_declared_key) {
+  order_erasure();
+  commit_and_discard("insert into people values ('ada', 'other')");
+
+  commit_and_discard("delete from people where name = 'other'");
+  BOOST_TEST(stage() != "erased");
+
+  commit_and_discard("delete from people");
+  BOOST_TEST(stage() == "erased");
 }
 
 } // namespace tallymesh::sync_drivers

@@ -211,6 +211,11 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
     return stays(row, kept, "a person has kept a row that may be the erased one");
   const bool is_in_table =
       seen.values && where != whereabouts::elsewhere && row.stage != replaced;
+  // A declared key (R7.10) can have had two rows, and a delete does not show which one has
+  // gone.
+  if (row.stage == deleted && binding.rules.has_declared_key && is_in_table
+      && (row.is_whole() || !seen.values->empty()))
+    return stays(row, deleted, request_to_application(row, binding));
   // Behind Kafka we cannot read the table. A dummy stands for the values that its events show.
   if (plan_.log.is_kafka && trail.has_values) seen.values = value_map{{"", true}};
   const bool is_logged = binding.is_logged(row.local_key);
