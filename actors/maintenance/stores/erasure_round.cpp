@@ -47,7 +47,8 @@ public:
         deferred_.emplace(std::pair(each.tip.lane, each.tip.seq), each);
   }
 
-  /// All orders of one block. Blocks must come in ascending order.
+  /// All orders of one block, in the order of their execution. Blocks must come in ascending
+  /// order.
   result<void> add_orders(const std::vector<erasure>& all) {
     TALLYMESH_TRY(auto order_in_block, execution_order_of(all.front().height));
     known_operations_ += order_in_block.positions.size();
@@ -167,7 +168,7 @@ private:
   std::size_t known_operations_ = 0; ///< in `execution_orders_`
 };
 
-/// The orders of the first block after `height` that has any.
+/// The orders of the first block after `height` that has any, in the order of their execution.
 result<std::vector<erasure>> next_orders(const node::context& context, block_height height,
                                          std::size_t limit = SIZE_MAX) {
   const auto rules = context.in_force.current();
@@ -192,6 +193,9 @@ result<std::vector<erasure>> next_orders(const node::context& context, block_hei
     TALLYMESH_INVARIANT(stored.row.has_value()); // orders are never taken away
     found.push_back(chain::order_of(contracts::stored_row(*stored.row)));
   }
+  // The index has the orders of a block by the ids of their operations, which clients choose.
+  // Those of one operation come by number, and the sort keeps that.
+  std::ranges::stable_sort(found, {}, &erasure::position);
   return found;
 }
 

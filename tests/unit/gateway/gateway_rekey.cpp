@@ -1,6 +1,8 @@
 // A row keeps its identity when its key changes: its values, history, author and erasure.
 #include "gateway_fixture.hpp"
 
+#include "actors/maintenance/stores/erasure_round.hpp"
+#include "contracts/builtin/erasure.hpp"
 #include "contracts/execution/row_keys.hpp"
 #include "messages/results/table_page.hpp"
 
@@ -132,6 +134,29 @@ struct crm : test_gateway {
     return *text;
   }
 };
+
+/// Runs a round of erasures as the maintenance actor does. The result takes over the stores, so
+/// the gateway must get no further request.
+node::context_ptr after_erasure_round(test_node& source_node) {
+  const configs::node_config config{};
+  const node::context_ptr context(new node::context{config,
+                                                    signing_key::generate(),
+                                                    {},
+                                                    *source_node.executor,
+                                                    std::move(source_node.ledger),
+                                                    std::move(source_node.batches),
+                                                    nullptr,
+                                                    nullptr,
+                                                    source_node.audit_log,
+                                                    node::now(),
+                                                    node::vote_keys(config),
+                                                    node::operators(config)});
+  context->in_force.begin(source_node.rules);
+  const auto advance = maintenance::begin_erasure_round(*context).value();
+  for (bool is_done = false; !is_done;)
+    is_done = advance().value();
+  return context;
+}
 
 bool has(const std::string& text, std::string_view part) {
   return text.find(part) != text.npos;
@@ -313,6 +338,24 @@ BOOST_AUTO_TEST_CASE(an_order_that_spares_an_anonymised_row_does_not_reveal_its_
   BOOST_TEST(history("2") == "+1? +1! -1 +2_");
   BOOST_TEST(has(events(), R"("spared":[")" + identity("2") + "\"]"));
   check_that_the_tables_tell_what_is_erased();
+}
+
+BOOST_AUTO_TEST_CASE(a_round_carries_out_the_last_erasure_of_a_block_whatever_its_id) {
+  apply({store("1", "a")});
+  fill(with_id(erase("1"), std::string(32, 'b')) + "\n" + store("1", "SECRET") + "\n"
+       + with_id(erase("1"), std::string(32, 'a')) + "\n");
+  BOOST_TEST_REQUIRE(history("1") == "+1? -1? +1? -1?");
+  const auto height = node.ledger->head()->height;
+
+  const auto context = after_erasure_round(node);
+
+  // No order hides values any more, so the block is read as it is stored.
+  BOOST_TEST_REQUIRE(context->ledger->erasures.rows_to_erase().value() == 0u);
+  const auto stored = context->ledger->blocks.execution_of(height).value();
+  BOOST_TEST_REQUIRE(contracts::erasure::orders_in(stored).size() == 2u);
+  for (const auto& each : stored.changes)
+    if (each.table == "crm.people")
+      BOOST_TEST((each.before_erased || each.after_erased), "position " << each.position);
 }
 
 BOOST_AUTO_TEST_CASE(a_delete_and_a_store_are_the_same_row_only_in_one_transaction) {
