@@ -10,9 +10,14 @@ result<erased_rows> erased_rows::read(client::connection& client,
   erased_rows out;
   out.table_ = &table;
   const auto add = [&](const client::row& order) {
-    if (const auto key = from_hex(order.text("row_key")); key && !key->empty())
-      out.orders_[*key] = time_text(number_at(order.fields, "ordered_ms")) + " by "
-                          + order.text("author") + "@" + order.text("node");
+    const auto key = from_hex(order.text("row_key"));
+    if (!key || key->empty()) return true;
+    // Orders come by the ids of their operations, so the last one for a key can come first.
+    const std::pair place(number_at(order.fields, "height"),
+                          number_at(order.fields, "position"));
+    if (auto& last = out.orders_[*key]; last.place < place)
+      last = {place, time_text(number_at(order.fields, "ordered_ms")) + " by "
+                         + order.text("author") + "@" + order.text("node")};
     return true;
   };
   TALLYMESH_CHECK(client.each_row("erasure.erasures", {{"table", table.full_name}}, add));
@@ -34,7 +39,7 @@ result<void> erased_rows::refuse_if_erased(client::connection& client, input_row
   // Keys may be reused. If the table has this key again, the row is a change of the new one.
   TALLYMESH_TRY(const auto newer, find_fields(client, table_->full_name, parts));
   if (!newer)
-    row.problem = "this row was erased " + order->second
+    row.problem = "this row was erased " + order->second.when_and_by_whom
                   + "; remove it from your data, or store it with --allow-erased";
   return {};
 }

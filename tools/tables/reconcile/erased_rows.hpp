@@ -22,8 +22,13 @@ public:
   result<void> refuse_if_erased(client::connection& client, input_row& row) const;
 
 private:
+  struct last_order {
+    std::pair<std::int64_t, std::int64_t> place; ///< height and position
+    std::string when_and_by_whom;
+  };
+
   const contracts::table* table_ = nullptr;
-  std::map<bytes, std::string> orders_; ///< by encoded key: when and by whom
+  std::map<bytes, last_order> orders_; ///< by encoded key
 };
 
 } // namespace tallymesh::tally
