@@ -142,23 +142,20 @@ result<void> encryptor::add_value(const operation& request, encryption::argument
 /// The values of this field and row whose ciphertexts can be reused. The first call reads and
 /// decrypts the stored one.
 result<encryptor::known_values*> encryptor::known_at(const encryption::argument& argument) {
-  const auto [entry, is_new] =
-      known_.try_emplace({argument.column, std::string(as_text(argument.row_key))});
-  auto* const known = &entry->second;
-  if (!is_new) return known;
+  place_name place{argument.column, std::string(as_text(argument.row_key))};
+  if (const auto entry = known_.find(place); entry != known_.end()) return &entry->second;
   if (last_row_.table != argument.table || last_row_.key != argument.row_key) {
-    if (compared_bytes_ > max_compared_bytes) {
-      // Without this, the next operation on this row would find the empty entry, and skip the
-      // limit and the stored value.
-      known_.erase(entry);
+    if (compared_bytes_ > max_compared_bytes)
       return make_error(errc::overloaded, "the request replaces more than 64 MiB of rows with "
                                           "encrypted fields; send this operation again");
-    }
     TALLYMESH_TRY(auto stored,
                   context_.node.ledger.tables.row(argument.table->full_name, argument.row_key));
     last_row_ = {argument.table, argument.row_key, std::move(stored.row)};
     if (last_row_.content) compared_bytes_ += last_row_.content->size();
   }
+  // The entry is made only after the row was read. If an error left an empty one, the next
+  // operation on this row would find it, and skip the limit and the stored value.
+  auto* const known = &known_[std::move(place)];
   // An account that may not know the stored value always gets a new ciphertext. Otherwise
   // `no_change` would confirm a guess.
   if (!last_row_.content || !may_know(context_, argument)) return known;
