@@ -719,10 +719,13 @@ bool is_wide_index(const table& table, std::span<const field_number> index) {
 result<void, refusal> row_merge::check_width() const {
   for (const auto& index : table_.indexes) {
     // Most keys are far below the limit, so we build one only if an estimate exceeds it. The
-    // estimate doubles each byte, as escaping could, and adds the mark and the terminator.
+    // estimate doubles each byte, as escaping could, and adds the mark and the terminator. A
+    // long decimal can be stored as a text of one digit, but always has its full width in a
+    // key.
+    constexpr std::size_t max_number_bytes = 1 + sizeof(int128);
     std::size_t max_bytes = 0;
     for (const auto number : index)
-      max_bytes += 2 * forms_[number].after.size() + 2;
+      max_bytes += std::max(2 * forms_[number].after.size() + 2, max_number_bytes);
     if (max_bytes <= limits::max_ordered_index_key_bytes) continue;
     const auto key =
         make_index_key(table_, index, [&](auto number) { return forms_[number].after; });

@@ -381,6 +381,26 @@ BOOST_AUTO_TEST_CASE(
   BOOST_TEST(outcome_with("optional(text{max=63})") == outcome::key_too_long);
 }
 
+BOOST_AUTO_TEST_CASE(a_long_decimal_of_one_digit_has_its_full_width_in_an_index_key) {
+  const auto parsed =
+      parse_good("local n = optional(decimal{precision=38, scale=0}) "
+                 "return { contract='c', version=1, tables={ t={ key={'k'}, "
+                 "index={{'a', 'b', 'c', 'd', 'e', 'v'}}, "
+                 "fields={ k=text{max=3}, a=n, b=n, c=n, d=n, e=n, v=bytes{max=100} } } } }");
+  const auto outcome_with = [&](std::size_t zeros) {
+    value_map row;
+    put(row, "k", "k");
+    for (const auto* name : {"a", "b", "c", "d", "e"})
+      put(row, name, "1");
+    put(row, "v", bytes(zeros, 0));
+    const auto merged = merge(parsed.tables[0], row, std::nullopt);
+    return merged ? outcome::done : merged.error().why;
+  };
+  // Five times 17 bytes, two for each zero, and a terminator: 252 and 254 bytes.
+  BOOST_TEST(outcome_with(83) == outcome::done);
+  BOOST_TEST(outcome_with(84) == outcome::key_too_long);
+}
+
 BOOST_AUTO_TEST_CASE(values_read_from_text_follow_the_declared_type) {
   const auto read = [](const std::string& name, const std::string& text) {
     return value_from_text(*orders().find_field(name), text);
