@@ -619,23 +619,41 @@ private:
     return with_hidden_as_null(std::move(fields));
   }
 
-  /// Goes back through the history of a row from the compared height, among its last 100
-  /// changes. The newest one that is no migration becomes `difference.last`. If the state
-  /// before a change equals the local row, that row is only outdated, and this change says
-  /// since when.
+  /// The last 100 changes of the key up to the compared height, the newest first. None if it
+  /// was never on the chain. A history begins at the present, so later changes can fill whole
+  /// pages.
+  result<std::vector<api::row_change>> last_changes_of(const row_difference& difference) {
+    constexpr std::size_t max_changes = 100;
+    std::vector<api::row_change> changes;
+    std::optional<std::string> before;
+    do {
+      auto page =
+          client_.history(request_.table, key_parts(difference.key),
+                          {{"limit", max_changes}, {"before", before}, {"follow", "false"}});
+      if (!page && page.error().code == errc::not_found) break;
+      // Old blocks can be in an archive that is down. We then make do with the changes that we
+      // have, as long as there is one.
+      if (!page && !changes.empty()) break;
+      if (!page) return page.error();
+      for (auto& each : page->changes)
+        if (each.height <= out_.height && changes.size() < max_changes)
+          changes.push_back(std::move(each));
+      before = page->next;
+    } while (before && changes.size() < max_changes);
+    return changes;
+  }
+
+  /// Goes back through the last changes of a row. The newest one that is no migration becomes
+  /// `difference.last`. If the state before a change equals the local row, that row is only
+  /// outdated, and this change says since when.
   result<void> explain(row_difference& difference) {
-    const auto answer = client_.history(request_.table, key_parts(difference.key),
-                                        {{"limit", 100}, {"follow", "false"}});
-    if (!answer && answer.error().code == errc::not_found)
-      return {}; // it was never on the chain
-    if (!answer) return answer.error();
+    TALLYMESH_TRY(const auto changes, last_changes_of(difference));
     const auto local_row = local_rows_.find(difference.line);
     bool is_converted = false; // then older values cannot be compared with the local ones
-    for (const auto& each : answer->changes) {
+    for (const auto& each : changes) {
       chain_change change{static_cast<std::int64_t>(each.height), each.time_ms, each.author,
                           each.action, each.operation};
       if (change.action == "delete" && each.erased.value_or(false)) change.action = "erase";
-      if (static_cast<block_height>(change.height) > out_.height) continue;
       if (each.migration && each.before.json.is_object() && each.after.json.is_object()) {
         is_converted = is_converted || each.before.json != each.after.json;
         continue;
