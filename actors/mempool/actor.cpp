@@ -117,6 +117,12 @@ settings machine_settings(const node::context& context, const node::epoch_state&
   // A plan is found by the epoch that it ends.
   settings.follows_recovery = find_plan(context.genesis().recoveries, epoch.nodes.epoch - 1);
   settings.first_own_epoch = epoch.first_own_epoch;
+  for (const auto& voter : epoch.newest.voters)
+    settings.newest_voters.push_back(voter.number);
+  if (const auto* plan = find_plan(context.genesis().recoveries, epoch.newest.epoch - 1);
+      plan && plan->terms.shared_height && epoch.nodes.epoch < epoch.newest.epoch
+      && plan->terms.next.find(context.self()))
+    settings.single_witness = plan->terms.source;
   settings.sign_as_origin = [key = context.link_key](bytes_view message) {
     return key.sign(message);
   };

@@ -55,6 +55,15 @@ void fetcher::announced(node_index peer, const lane_tip& claimed, std::int64_t n
     same->second.resume(now_ms);
 }
 
+/// Only in the first round. If too few peers have the batch, we would otherwise fetch it from
+/// them again and again without a pause.
+void fetcher::ask_another(node_index peer, const lane_tip& newest, std::int64_t now_ms) {
+  const auto open = requests_.find(newest);
+  if (open != requests_.end() && open->second.to == peer
+      && open->second.attempts <= options_.nodes.size)
+    open->second.due_ms = now_ms;
+}
+
 void fetcher::resume_all(std::int64_t now_ms) {
   for (auto& [newest, each] : requests_)
     each.resume(now_ms);

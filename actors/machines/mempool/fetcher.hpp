@@ -86,6 +86,9 @@ public:
   void peer_down(node_index peer, std::int64_t now_ms);
   /// A peer has announced `claimed`, which is missing here.
   void announced(node_index peer, const lane_tip& claimed, std::int64_t now_ms);
+  /// The copy of `newest` that `peer` has sent is not enough, so the next peer is asked at
+  /// once.
+  void ask_another(node_index peer, const lane_tip& newest, std::int64_t now_ms);
   /// Consensus needs a cut again, so given up requests are sent again.
   void resume_all(std::int64_t now_ms);
   /// Asks this peer again if it has failed to deliver; it may only have been slow.

@@ -471,13 +471,36 @@ void machine::store_throttled() {
 }
 
 /// A batch without some of its arguments cannot be executed, and its owner could send each node
-/// another part. If a quorum has certified the batch, f+1 honest nodes had all of it, so
-/// arguments can only have been erased since.
+/// another part. If a quorum has certified the batch, f+1 honest nodes had all of it, but they
+/// can have erased arguments since: see `are_erasures_confirmed`.
 bool machine::is_acceptable(const batch_ptr& batch, bool certified) const {
   return batch && settings_.nodes.votes(batch->content.lane)
          && batch->content.epoch == settings_.nodes.epoch && batch->content.seq > 0
          && batch->full_bytes <= settings_.block_payload_bytes
          && (certified || batch->erased == 0);
+}
+
+/// S1.7: whether this copy of a certified batch lacks only arguments that the mesh has erased.
+///
+/// Anyone can strip arguments from a batch without changing its digest, and a stored batch is
+/// never replaced. If we took the word of one peer, a faulty voter could strip one batch at
+/// each of two honest nodes. They would then need results that too few nodes can compute
+/// (S17.5), and would wait for ever. So f+1 voters must lack all that this copy lacks. That
+/// costs no liveness, because the result of such a block needs the same witnesses.
+bool machine::are_erasures_confirmed(node_index sender, const sealed_batch& copy) {
+  if (copy.erased == 0 || sender == settings_.single_witness) return true;
+  const auto& voters =
+      settings_.newest_voters.empty() ? settings_.nodes.voters : settings_.newest_voters;
+  if (std::ranges::count(voters, sender) == 0) return false;
+  std::vector<std::uint32_t> positions;
+  for (std::uint32_t i = 0; i < copy.content.operations.size(); ++i)
+    if (copy.content.operations[i].erased) positions.push_back(i);
+  auto& by_voter = erased_in_copies_[copy.tip()];
+  by_voter[sender] = positions;
+  const auto witnesses = std::ranges::count_if(by_voter, [&](const auto& other) {
+    return std::ranges::includes(other.second, positions);
+  });
+  return witnesses > (std::ssize(voters) - 1) / 3;
 }
 
 /// S3.2. Verifying is expensive, so a peer that sends bad signatures is ignored for a while.
@@ -952,6 +975,9 @@ void machine::on(const cut_finalized& event) {
     courier_.finalized(lanes_[each.lane], each);
     lanes_[each.lane].finalize(each, to_persist_);
   }
+  std::erase_if(erased_in_copies_, [&](const auto& batch) {
+    return batch.first.seq <= lanes_[batch.first.lane].final_tip.seq;
+  });
   if (!has_lane()) return;
   submitted_.finalize(lanes_[settings_.keys.self].final_tip.seq);
   if (in_own_lane().operations >= unfinal) return;
@@ -1037,11 +1063,13 @@ void machine::read(node_index sender, const fetched_batches& message) {
         ++dropped_;
         break;
       }
-      if (certified) {
-        store_certified(lane, received);
-      } else {
+      if (!certified) {
         check_for_fork(lane, received);
         buffer(lane, received);
+      } else if (are_erasures_confirmed(sender, *received)) {
+        store_certified(lane, received);
+      } else {
+        fetcher_.ask_another(sender, expected, now_ms_);
       }
     }
     expected = {expected.lane, expected.seq - 1, received->content.parent};

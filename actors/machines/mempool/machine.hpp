@@ -70,6 +70,10 @@ struct settings {
   bool follows_recovery = false; ///< this epoch began with a recovery block (S30)
   /// S25.2: a thief may have signed this lane's batches of earlier epochs.
   std::uint32_t first_own_epoch = 0;
+  /// S1.7: the witnesses of erased arguments, because the voters of an old epoch may be gone.
+  /// Empty: those of this epoch.
+  std::vector<node_index> newest_voters = {};
+  std::optional<node_index> single_witness = {}; ///< until its recovery is stored (S30.5)
 };
 
 /// Whether peers may have batches of this node's lane that its disk lacks (S16.5, S16.6).
@@ -230,6 +234,7 @@ private:
   bool verify(node_index sender, const signed_item& item);
   bool verify(node_index sender, const lane& lane, const batch_ptr& batch);
   void store_or_buffer(lane& lane, const batch_ptr& batch);
+  bool are_erasures_confirmed(node_index sender, const sealed_batch& copy);
   void store_certified(lane& lane, const batch_ptr& batch);
   void buffer(lane& lane, const batch_ptr& batch);
   std::size_t buffered_bytes() const;
@@ -277,6 +282,9 @@ private:
   fetcher fetcher_;
   std::vector<pending_cut> cuts_; ///< oldest first
   bool cuts_changed_ = false;
+  /// For certified batches that are not final here: the positions of the operations without
+  /// arguments, in the copy that each voter has sent.
+  std::map<lane_tip, std::map<node_index, std::vector<std::uint32_t>>> erased_in_copies_;
 
   pace_changed pace_;
   subscriptions_changed subscriptions_;

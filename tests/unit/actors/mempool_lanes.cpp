@@ -65,18 +65,46 @@ BOOST_AUTO_TEST_CASE(a_batch_with_erased_arguments_is_refused_until_it_is_certif
   BOOST_TEST(node.has(full));
 }
 
-BOOST_AUTO_TEST_CASE(a_certified_batch_is_accepted_with_erased_arguments) {
-  subject node(4);
-  const auto full = batch_of(1, 1, {});
-  const std::uint32_t first[] = {0};
-  const auto less = erase_arguments(*full, first);
-  auto cut = empty_cut(4);
-  cut[1] = full->tip();
-  node.handle(batches_wanted{full->id, empty_cut(4), cut, true});
-  node.wait(100);
-  const auto effects = node.hear(2, fetched_batches{{less}});
-  BOOST_TEST(all<batches_ready>(effects).size() == 1u);
-  BOOST_TEST(node.has(full));
+/// One of four voters, which has requested a certified batch with two operations.
+struct fetching_certified_batch {
+  explicit fetching_certified_batch(const std::function<void(settings&)>& change = {})
+      : node(4, 0, change) {
+    auto cut = empty_cut(4);
+    cut[1] = full->tip();
+    node.handle(batches_wanted{full->id, empty_cut(4), cut, true});
+    node.wait(100);
+  }
+  /// Whether the node stores the copy of this peer, which lacks the arguments at `positions`.
+  bool stores(node_index peer, const std::vector<std::uint32_t>& positions) {
+    const auto copy = positions.empty() ? full : erase_arguments(*full, positions);
+    return !all<batches_ready>(node.hear(peer, fetched_batches{{copy}})).empty();
+  }
+
+  subject node;
+  batch_ptr full = seal(keys_of(1), {1, 1, 1, {}, {operation_of(1), operation_of(2)}});
+};
+
+BOOST_FIXTURE_TEST_CASE(s1_7_one_peer_cannot_strip_the_arguments_of_a_certified_batch,
+                        fetching_certified_batch) {
+  BOOST_TEST(!stores(2, {0}));
+  BOOST_TEST(!stores(2, {0}), "a voter counts once");
+  BOOST_TEST(!stores(9, {0}), "an observer does not count");
+  BOOST_TEST(stores(3, {}));
+  BOOST_TEST(node.disk.begin()->second->erased == 0u);
+}
+
+BOOST_FIXTURE_TEST_CASE(
+    s1_7_a_certified_batch_is_stored_without_what_f_plus_1_voters_have_erased,
+    fetching_certified_batch) {
+  BOOST_TEST(!stores(2, {0}));
+  BOOST_TEST(!stores(3, {0, 1}), "only one voter lacks the second operation");
+  BOOST_TEST(stores(2, {0}));
+  BOOST_TEST(node.disk.begin()->second->erased == 1u);
+}
+
+BOOST_AUTO_TEST_CASE(s30_5_the_single_witness_of_a_recovery_confirms_erased_arguments_alone) {
+  fetching_certified_batch recovering([](settings& chosen) { chosen.single_witness = 3; });
+  BOOST_TEST(recovering.stores(3, {0}));
 }
 
 BOOST_AUTO_TEST_CASE(a_tip_is_available_when_a_quorum_announced_it) {
