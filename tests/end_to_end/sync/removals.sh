@@ -464,6 +464,19 @@ a_table_that_only_sends_can_let_us_erase() {
   soon erp_has_erased
 }
 
+scenario an_erasure_does_not_follow_an_ignored_update mariadb
+an_erasure_does_not_follow_an_ignored_update() {
+  send_secrets
+  echo 'erase = true' >> sync.toml
+  erase items 1
+  erase items 2
+  db 'update ignore items set id = 0 where id = 1; update ignore items set id = 2 where id = 0'
+  once_any
+  db_gives 'select id, name from items' '0|stays'
+  chain_gives 'select id, name from trade.items' '0|stays'
+  our_tables_lack SECRET
+}
+
 scenario a_row_that_may_have_got_a_new_key_unseen_is_not_confirmed sqlite
 a_row_that_may_have_got_a_new_key_unseen_is_not_confirmed() {
   send_secrets

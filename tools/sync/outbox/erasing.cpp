@@ -74,6 +74,12 @@ bool may_have_taken_effect(const stored_entry& row) {
   return is_unsent(row) ? !row.change.operation.empty() : row.reason == "outcome_unknown";
 }
 
+/// Whether it is of a row that MariaDB's UPDATE IGNORE has skipped; see `check_ignored_update`
+/// in sql/mysql/capture.sql. The table lacks this change, unlike one that a person discards.
+bool is_ignored_update(const stored_entry& row) {
+  return row.change.is_given_up() && row.stored.transaction.ends_with(" ignored");
+}
+
 /// Whether this entry is the cause of a failure, so that its transaction can succeed without
 /// it. Not so if it has only failed with its transaction, or if nobody knows whether it has
 /// taken effect (E5).
@@ -248,6 +254,7 @@ private:
     // new row, and stays.
     if (!is_of_table)
       return row_.is_whole() && is_unsent(stored) ? result<void>() : purge(stored);
+    if (is_ignored_update(stored)) return take_ignored_update(stored);
     if (change.adds_row() && change.key == row_.local_key) return take_arrival(stored);
     row_.last_entry = change.number;
     if (!change.old_key.empty()) row_.local_key = change.key;
@@ -257,6 +264,14 @@ private:
       if (!is_finished(stored)) unsent_delete_ = &stored;
     }
     return purge(stored);
+  }
+
+  /// It has neither moved the row nor brought another one, but it can have the erased values.
+  /// The trigger can be wrong about it, so a discard makes the table unverified here too.
+  result<void> take_ignored_update(const stored_entry& stored) {
+    TALLYMESH_CHECK(purge(stored));
+    if (!row_.is_whole() || is_finished(stored)) return {};
+    return local_.suspect(row_.local_table, "changes of it were discarded");
   }
 
   /// R4.8: an insert brings the deleted row back if it is in the same transaction, or has the
