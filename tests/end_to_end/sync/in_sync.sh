@@ -430,6 +430,19 @@ a_row_of_the_initial_load_can_be_corrected() {
   both_give 'select id from orders where amount = 2 order by id' a b
 }
 
+scenario an_ignored_update_is_no_correction mariadb
+an_ignored_update_is_no_correction() {
+  create_orders
+  db "insert into orders (id, amount) values ('a', 1), ('b', 1)"
+  init 0 --both-ways orders=trade.orders
+  once
+  db "update orders set amount = 1000 where id = 'a'"
+  once 1
+  db "update ignore orders set id = 'b', amount = 7 where id = 'a'"
+  on 2 retry "$(first_stuck)" --corrected
+  err_has 'has not corrected'
+}
+
 scenario a_correction_tells_apart_two_rows_with_a_deferred_key postgresql
 a_correction_tells_apart_two_rows_with_a_deferred_key() {
   db "create table orders (id varchar(8) primary key deferrable initially deferred, amount decimal(9,2)); insert into orders values ('a', 1)"

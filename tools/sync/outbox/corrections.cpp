@@ -18,7 +18,9 @@ result<row_history> read_history(local_database& local, const plan& planned,
   row_history history;
   for (auto& row : found[key]) {
     const auto& change = row.change;
-    if (change.number < number) continue;
+    // An entry that is given up corrects nothing. If UPDATE IGNORE has skipped its row, the
+    // table has never had its values.
+    if (change.number < number || (change.number > number && change.is_given_up())) continue;
     if (change.table == nullptr || change.problem) return row_history();
     if (history.empty() && !change.after) break;
     if (!history.empty()) {
