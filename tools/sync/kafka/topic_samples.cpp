@@ -117,8 +117,11 @@ result<void> partition_finder::update_samples(const std::vector<std::string>& to
   std::vector<std::string> grown;
   for (const auto& [topic, count] : records) {
     auto& sample = samples_[topic];
-    if (sample.records != count && sample.logs.empty()) grown.push_back(topic);
-    sample.records = count;
+    // A new sample brings its own count. If the read fails, the old one makes us try again.
+    if (sample.records != count && sample.logs.empty())
+      grown.push_back(topic);
+    else
+      sample.records = count;
   }
   TALLYMESH_TRY(auto samples, read_samples(catalog_, grown));
   for (auto& [topic, sample] : samples)
@@ -150,8 +153,10 @@ partition_finder::find(const std::vector<std::string>& tables) {
   TALLYMESH_CHECK(catalog_.refresh());
   TALLYMESH_CHECK(update_samples(ours));
   // A partition can be in another schema. We may have no right to read the topics there, so a
-  // failure is ignored.
-  std::ignore = update_samples(others);
+  // failure is ignored, and one such topic must not hide the others.
+  if (!update_samples(others) && others.size() > 1)
+    for (const auto& topic : others)
+      std::ignore = update_samples({topic});
 
   for (const auto& table : roots) {
     const auto own_topic = kafka.topic_of(table.name);
