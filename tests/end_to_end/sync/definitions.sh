@@ -163,6 +163,23 @@ a_repair_does_not_send_a_private_column_before_run_has_seen_the_migration() {
   nothing_private_has_left
 }
 
+scenario a_migration_during_the_repair_of_a_held_row_exposes_no_private_column postgresql
+a_migration_during_the_repair_of_a_held_row_exposes_no_private_column() {
+  db "create table customers (id int primary key, phone text, phone_full text, credit numeric(6,2)); create table orders (id int primary key)"
+  share_log --except customers.phone_full
+  db "insert into customers values (1, 'masked', 'private', 'NaN')"
+  once 1
+  db 'update customers set credit = 1'
+  open_session 'begin; select txid_current();'
+  start
+  soon db_is "select count(*) from pg_locks where locktype = 'transactionid' and not granted" 1 # the snapshot waits
+  echo 'alter table customers rename column phone to aside; alter table customers rename column phone_full to phone;
+    alter table customers rename column aside to phone_full; commit;' >&4
+  soon grep -q 'waits for `tally sync accept' sync.log
+  stop
+  nothing_private_has_left
+}
+
 # The set-up waits for the lock of the migration, so its plan is older than the table.
 scenario a_migration_during_the_set_up_does_not_load_a_private_column mariadb
 a_migration_during_the_set_up_does_not_load_a_private_column() {

@@ -77,6 +77,8 @@ log_snapshot::read_held(const table_binding& binding, const streaming::held_rows
   for (const auto& [key, row] : rows)
     if (const auto values = key_values(*binding.declared, key))
       conditions.push_back(sql.with_literals(binding.key_condition(sql, *values)));
+  // R3.1: not within `attempt`, which would hide a changed definition and release the lock.
+  if (!conditions.empty()) TALLYMESH_CHECK(lock(binding));
   std::map<row_key, streaming::logged_change> stores;
   const auto note_row = [&](database::session::row row) {
     auto image = image_in(binding, row);
