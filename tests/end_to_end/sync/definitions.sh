@@ -477,6 +477,25 @@ a_large_transaction_sends_no_part_while_one_of_its_tables_has_a_problem() {
   app_gives 'select count(*) from parts' 2501
 }
 
+# deletes_pause_after_the_problem COUNT: their transaction also inserts so many rows into another table.
+deletes_pause_after_the_problem() {
+  db 'create table items (id int primary key); create table parts (id int primary key); insert into items select generate_series(1, 600)'
+  share_log --capture triggers
+  hide_rows items
+  db "begin; delete from items; insert into parts select generate_series(1, $1); commit"
+  on 2 run --once
+  show_rows items
+  once 1
+  out_satisfies '.paused > 0'
+  app_gives 'select count(*) from items' 600
+}
+
+scenario a_mass_delete_pauses_after_it_has_waited_for_its_table postgresql
+a_mass_delete_pauses_after_it_has_waited_for_its_table() { deletes_pause_after_the_problem 0; }
+
+scenario a_large_transaction_pauses_after_it_has_waited_for_its_table postgresql
+a_large_transaction_pauses_after_it_has_waited_for_its_table() { deletes_pause_after_the_problem 10000; }
+
 scenario a_table_with_a_problem_holds_only_its_transactions_in_the_inbox
 a_table_with_a_problem_holds_only_its_transactions_in_the_inbox() {
   db 'create table items (id int primary key, name varchar(20)); create table parts (id int primary key, name varchar(20))'

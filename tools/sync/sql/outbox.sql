@@ -159,6 +159,9 @@ select 1 from {tally_outbox} where {is_unfinished} and not ({is_postponed}) and 
 -- name: release_postponed_parts
 update {tally_outbox} set {pending_again} where {is_postponed} and {parts}
 
+-- name: tables_of_parts
+select distinct local_table from {tally_outbox} where {is_unfinished} and {parts} and local_table is not null
+
 -- name: balance_of_parts
 select local_table, target, action, decision, is_judged, count(*) as entries
 from {tally_outbox} where status = 'pending' and {parts} group by 1, 2, 3, 4, 5

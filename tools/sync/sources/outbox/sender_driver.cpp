@@ -39,6 +39,8 @@ cell_row outbox_cells(const dialect& sql, const sending::entry_update& update) {
   // that another entry has caused the outcome.
   const auto& on_chain =
       update.reason.empty() || update.reason == "transaction" ? change.seen : update.on_chain;
+  // R4.3: what waits for a blocked table reaches the delete limiter only when that goes on.
+  const bool is_judged = change.is_judged || update.reason != blocked_table_reason;
   return {number_cell(change.number),
           text_or_null(name_of(update.status)),
           text_or_null(update.reason),
@@ -51,8 +53,27 @@ cell_row outbox_cells(const dialect& sql, const sending::entry_update& update) {
           text_or_null(stored_key(change)),
           text_or_null(change.old_key.to_text()),
           number_cell(change.attempts),
-          number_cell(1), // is_judged
+          number_cell(is_judged ? 1 : 0),
           text_or_null(holds_others ? join(change.provides, std::identity(), " ") : "")};
+}
+
+/// R2.9, R4.3. The delete limiter counts a split transaction only once, and only its pending
+/// parts. So if one part is in a blocked table, also in another window, the `entries` of this
+/// window wait for that table too, and are not counted before it goes on.
+result<void> wait_for_tables_of_parts(local_database& local, const plan& planned,
+                                      const sql_fragment& parts, std::vector<entry>& entries) {
+  if (planned.blocked.empty()) return {};
+  TALLYMESH_TRY(const auto tables, local.select("tables_of_parts", {{"parts", parts}}));
+  for (const auto& row : tables) {
+    const auto* blocked = planned.blocked_table(row["local_table"]);
+    if (blocked == nullptr || !blocked->settings.sends()) continue;
+    for (auto& change : entries)
+      if (change.operation.empty() && !change.waits_for_table())
+        change.problem = error{errc::bad_config,
+                               blocked->settings.local + " has a problem, which `status` names",
+                               blocked_table_reason};
+  }
+  return {};
 }
 
 } // namespace
@@ -105,6 +126,10 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
   TALLYMESH_CHECK(complete_overwrites(window));
   TALLYMESH_CHECK(find_unfinished_groups(window, request.status));
   TALLYMESH_TRY(window.held, find_held(window.entries, window.split.has_value()));
+  if (window.split && window.split->stage == sending::split_stage::queued) {
+    TALLYMESH_CHECK(
+        wait_for_tables_of_parts(local_, plan_, splits_.is_part_of(*split_), window.entries));
+  }
   // Parts that are to be discarded need no judgement of their transaction.
   if (window.split && !window.entries.front().is_given_up())
     TALLYMESH_CHECK(sum_up(*window.split));
