@@ -203,21 +203,22 @@ BOOST_AUTO_TEST_CASE(refused_rows_are_copied_with_the_reason_and_can_be_read_aga
   std::filesystem::remove_all(folder);
 }
 
-BOOST_AUTO_TEST_CASE(a_row_with_the_wrong_number_of_cells_is_refused_again_in_its_copy) {
+BOOST_AUTO_TEST_CASE(a_row_with_damaged_cells_is_refused_again_in_its_copy) {
   const auto folder =
       std::filesystem::temp_directory_path() / ("cells" + std::to_string(::getpid()));
   std::filesystem::create_directory(folder);
   const std::string file = folder / "a.csv", again = folder / "b.csv";
-  std::ofstream(file) << "id,name,city\n6,Axle,Rome\n7,Acme, Inc,Berlin\n8,Bolt\n";
+  std::ofstream(file)
+      << "id,name,city\n6,Axle,Rome\n7,Acme, Inc,Berlin\n8,Bolt\n9,\"Cog\" GmbH,Bonn\n";
 
-  BOOST_TEST_REQUIRE(
-      write_refused({.file = file, .keeps_footers = true}, {{3, "long"}, {4, "short"}}, again)
-          .has_value());
+  BOOST_TEST_REQUIRE(write_refused({.file = file, .keeps_footers = true},
+                                   {{3, "long"}, {4, "short"}, {5, "quotes"}}, again)
+                         .has_value());
 
   auto rows = row_reader::open({.file = again, .keeps_footers = true});
   BOOST_TEST_REQUIRE(rows.has_value());
-  BOOST_TEST(rows->next().value().value().problem.starts_with("column city: "));
-  BOOST_TEST(rows->next().value().value().problem.starts_with("column city: "));
+  for (int row = 0; row < 3; ++row)
+    BOOST_TEST(rows->next().value().value().problem.starts_with("column city: "));
   std::stringstream text;
   text << std::ifstream(again).rdbuf();
   BOOST_TEST(text.str().find("Inc | Berlin") != std::string::npos, text.str());

@@ -475,16 +475,18 @@ namespace {
 
 using refused_rows = std::map<std::size_t, const refused_row*>; ///< by line
 
-/// Whether the row has more or fewer cells than the table has columns. A workbook always gives
-/// a cell for each column, and reports one beside the table as "bad_cell".
-bool has_wrong_cell_count(const text::text_row& row, std::size_t columns) {
-  return !row.problem.empty()
-         && (row.cells.size() != columns || row.problem_code == "cell_count"
-             || row.problem_code == "bad_cell");
+/// Whether the cells can differ from what the file has, because the row has too many or too few
+/// of them, misplaced quotes, or too many bytes. That holds for each problem of the reader,
+/// except those that concern the content of a cell.
+bool has_damaged_cells(const text::text_row& row, std::size_t columns) {
+  const bool concerns_content = row.problem_code == unclear_footer
+                                || row.problem_code == "other_currency"
+                                || row.problem_code == "bad_characters";
+  return !row.problem.empty() && (row.cells.size() != columns || !concerns_content);
 }
 
-/// A copy has one cell for each column. So a row with too many or too few cells would look
-/// valid there, and be stored with values in the wrong fields. To prevent this, we mark its end
+/// A copy has one cell for each column. So a row with damaged cells would look
+/// valid there, and be stored with wrong values. To prevent this, we mark its end
 /// as unreadable, including at least one cell that a rule reads. Returns the removed cells.
 std::vector<std::string> mark_end_unreadable(const row_reader& reader,
                                              std::vector<std::string>& cells) {
@@ -516,7 +518,7 @@ result<void> copy_rows(row_reader& reader, const refused_rows& refused_by_line,
     if (found == refused_by_line.end()) continue;
     auto cells = untyped_cells(reader.rules(), reader.cells());
     auto why = found->second->why;
-    if (has_wrong_cell_count(reader.cells(), reader.columns().size()))
+    if (has_damaged_cells(reader.cells(), reader.columns().size()))
       if (const auto removed = mark_end_unreadable(reader, cells); !removed.empty())
         why += "; the marked cells stand for: " + boost::algorithm::join(removed, " | ");
     for (const auto i : copied_columns)
