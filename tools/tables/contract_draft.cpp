@@ -144,9 +144,10 @@ bool is_reserved(std::string_view name) {
 std::string field_name(const std::string& column, const std::vector<column_profile>& others) {
   auto out = field_name_for(column);
   if (out.empty()) out = "field_" + std::to_string(others.size() + 1);
-  while (std::ranges::count(others, out, &column_profile::field) > 0)
-    // A name may have 64 characters, so it is shortened to leave room for the number.
-    out = out.substr(0, 50) + "_" + std::to_string(others.size() + 1);
+  const auto stem = out.substr(0, 50); // a name may have 64 characters, with the number
+  for (auto number = others.size() + 1;
+       std::ranges::count(others, out, &column_profile::field) > 0; ++number)
+    out = stem + "_" + std::to_string(number);
   return out;
 }
 

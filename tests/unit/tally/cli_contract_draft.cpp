@@ -107,6 +107,11 @@ BOOST_AUTO_TEST_CASE(codes_stay_texts_and_every_column_gets_a_valid_name) {
   BOOST_TEST(drafted.type("card") == "text{max=32}");
 }
 
+BOOST_AUTO_TEST_CASE(a_numbered_name_that_is_taken_gets_the_next_number) {
+  const std::string stem(50, 'p');
+  BOOST_TEST(draft(stem + "_2," + stem + "-2\n1,2\n").type(stem + "_3") == "int64{}");
+}
+
 BOOST_AUTO_TEST_CASE(two_fields_are_the_key_if_one_is_not_unique) {
   const auto drafted = draft("day,place,amount\n1,a,5\n1,b,5\n2,a,5\n");
   BOOST_TEST(drafted.key() == "day place ");
