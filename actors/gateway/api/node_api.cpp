@@ -103,6 +103,22 @@ contracts::operation_reader node_api::make_reader(const principal& author,
        [this] { return node.status().clock; }, is_before_signing});
 }
 
+/// The client sends an operation again if it was refused for now, so later ones must not
+/// overtake it. The mempool sees to that after its own refusals, but never gets those of the
+/// encryptor.
+static void
+refuse_after_temporary_refusal(std::vector<contracts::checked_operation>& operations) {
+  std::optional<error> refusal;
+  for (auto& each : operations) {
+    if (refusal)
+      each.content = error(*refusal);
+    else if (!each.content
+             && (each.content.error().code == errc::overloaded
+                 || each.content.error().code == errc::unavailable))
+      refusal = each.content.error();
+  }
+}
+
 void node_api::submit(const requester& author,
                       std::vector<contracts::checked_operation> operations, wait_options wait,
                       callback<submission_result> done) {
@@ -115,6 +131,7 @@ void node_api::submit(const requester& author,
   encrypt(author, std::move(operations), wait.timeout, /*is_for_signing=*/false,
           [=, this](result<encrypted_operations> encrypted) {
             if (!encrypted) return done(encrypted.error());
+            if (wait.is_ordered) refuse_after_temporary_refusal(encrypted->operations);
             submit_encrypted(author, std::move(*encrypted), wait, done);
           });
 }

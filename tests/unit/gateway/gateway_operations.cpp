@@ -351,6 +351,23 @@ BOOST_AUTO_TEST_CASE(an_import_submits_a_slice_when_the_one_before_is_final) {
   BOOST_TEST(answer.json().at("refusals").at(0).at("line").to_number<int>() == 10);
 }
 
+BOOST_AUTO_TEST_CASE(an_import_ends_at_a_line_that_cannot_be_encrypted_now) {
+  test_gateway at;
+  const requester author = at.query_as(*at.api.node.authenticate(operator_token)).reader;
+  auto reader = at.api.make_reader(author, /*blank_is_missing=*/false);
+  std::vector<contracts::checked_operation> operations;
+  for (const auto* name : {"a", "b", "c"}) {
+    const auto line = store_city("4301", name, "43");
+    operations.push_back(reader.read_json(line));
+  }
+  operations[1].encrypted_values = 1; // as if the contract had changed since it was read
+
+  at.api.submit(author, std::move(operations), {.is_ordered = true},
+                [](const result<submission_result>&) {});
+
+  BOOST_TEST(at.node.pending_count() == 1u);
+}
+
 BOOST_AUTO_TEST_CASE(an_import_ends_at_a_slice_that_finds_no_room) {
   test_gateway at(small_imports());
   at.node.on_submit = [&] { at.node.mempool = test_node::mempool_answer::overloaded; };
