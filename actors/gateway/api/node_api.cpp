@@ -400,16 +400,16 @@ void node_api::read_events(const std::shared_ptr<event_subscription>& subscripti
     // We only check that the token is still valid. `events.read` looks up the present rights.
     TALLYMESH_CHECK(reauthenticate(token));
     TALLYMESH_CHECK(check_staleness(level));
-    TALLYMESH_TRY(const auto head, node.ledger.head());
+    const auto height = node.height();
     event_batch batch;
-    if (at.height <= head.height && head.height - at.height >= far_behind)
-      batch.blocks_behind = head.height + 1 - at.height;
+    if (at.height <= height && height - at.height >= far_behind)
+      batch.blocks_behind = height + 1 - at.height;
     TALLYMESH_TRY(batch.events,
                   events.read(subscriber, filter, at,
                               poll_for ? limits.poll_bytes : limits.stream_part_bytes));
     // An empty batch leaves at once if the subscriber is far behind, or if the read has stopped
     // before the head. It moves the subscriber's position.
-    if (!batch.events.empty() || batch.blocks_behind > 0 || at.height <= head.height)
+    if (!batch.events.empty() || batch.blocks_behind > 0 || at.height <= height)
       done(std::move(batch));
     else
       ports_.subscriptions({subscriber.share_name(), poll_for.has_value(), at.height,

@@ -101,16 +101,19 @@ result<event_place> event_source::begin(const std::string& after) const {
 result<std::vector<chain_event>> event_source::read(const requester& subscriber,
                                                     const event_filter& filter, event_place& at,
                                                     std::size_t max_bytes) const try {
+  // The ledger has a block a moment before its contracts are in force. With the former ones, we
+  // would skip the rows of a new table for good. So we stop at the height that queries see, and
+  // read it before the contracts.
+  const auto height = node_.height();
   // A subscription lasts long, so we use the rights that its account has now.
   auto account = principal_named(node_.rules()->mesh(), node_.name, subscriber.full_name());
   if (!account.barred.empty()) return make_error(errc::forbidden, account.barred);
-  TALLYMESH_TRY(const auto head, node_.ledger.head());
   const query_context context(node_, subscriber.with_rights(std::move(account)), max_bytes);
   const auto deadline = std::chrono::steady_clock::now() + max_archive_wait;
   TALLYMESH_TRY(const auto archived, node_.ledger.catalogue.archived_through());
   event_list out;
   event_reader reader(context, filter, out);
-  for (std::size_t blocks = 0; at.height <= head.height && blocks < max_blocks_read; ++blocks) {
+  for (std::size_t blocks = 0; at.height <= height && blocks < max_blocks_read; ++blocks) {
     const auto next = block(at.height);
     // If we have events, we return them first. The next call meets the error again.
     if (!next && out.events.empty()) return next.error();

@@ -82,6 +82,23 @@ BOOST_AUTO_TEST_CASE(a_stream_continues_exactly_behind_any_event) {
   }
 }
 
+BOOST_AUTO_TEST_CASE(a_stored_block_is_not_read_before_its_contracts_are_in_force) {
+  test_gateway at;
+  at.fill(store_city("1001", "a", "11"));
+  block_height in_force = 0;
+  auto lagging = at.node.as_backend();
+  lagging.height = [&] { return in_force; };
+  const event_source source(lagging);
+  const requester account = at.query_as(*lagging.authenticate(operator_token)).reader;
+  const event_filter all{};
+  event_place place{1, 0};
+
+  BOOST_TEST(source.read(account, all, place, 100'000).value().empty());
+  BOOST_TEST(place.height == 1u);
+  in_force = 1;
+  BOOST_TEST(!source.read(account, all, place, 100'000).value().empty());
+}
+
 /// An operation that was executed before has a position, but neither receipt nor changes.
 BOOST_AUTO_TEST_CASE(repeated_operations_leave_gaps_in_a_block) {
   test_gateway at;
