@@ -1,8 +1,10 @@
 // The parts of node_api that encrypt operations, and that recognise repeated ones.
 #include "actors/gateway/api/node_api.hpp"
 #include "actors/gateway/backend/executed_operations.hpp"
+#include "contracts/execution/builtin_rows.hpp"
 
 #include <algorithm>
+#include <set>
 
 namespace tallymesh::gateway {
 
@@ -116,30 +118,40 @@ void node_api::continue_encrypting(const std::shared_ptr<encryption_job>& job,
 /// Submits the operations that give new keys to their readers, as the node's own account, and
 /// waits for their receipts. Requests that need the same key submit the same operation, so it
 /// is executed once.
+///
+/// That operation is charged to the account that needed the key first, and is refused while
+/// this account is over its limit. Others must not depend on that. So if they meet a refusal,
+/// we drop the key, and their next attempt creates one at their own cost.
 void node_api::share_keys(const requester& author, std::vector<operation> sharings,
                           time_point deadline, const callback<void>& done) {
   encrypted_operations encrypted_sharings;
+  std::set<operation_id> paid_by_others;
   for (auto& each : sharings) {
     const auto id = each.id;
+    const auto arguments = each.arguments.decoded();
+    if (contracts::text_in(arguments, "payer") != author.full_name()) paid_by_others.insert(id);
     encrypted_sharings.operations.push_back({std::move(each), id});
   }
   const auto left =
       std::chrono::ceil<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now());
-  submit_encrypted(author.with_rights({.name = std::string(contracts::node_account),
-                                       .party = node.name,
-                                       .home = node.lane}),
-                   std::move(encrypted_sharings), {wait_for::finalized, left},
-                   done.after<submission_result>([this](const submission_result& shared) {
-                     result<void> all;
-                     for (const auto& each : shared.operations)
-                       if (each.receipt)
-                         author_keys_.shared(*each.id, each.receipt->ok());
-                       else if (each.state == operation_state::refused)
-                         all = each.refusal;
-                       else
-                         all = unshared_key("the mesh makes no progress");
-                     return all;
-                   }));
+  submit_encrypted(
+      author.with_rights({.name = std::string(contracts::node_account),
+                          .party = node.name,
+                          .home = node.lane}),
+      std::move(encrypted_sharings), {wait_for::finalized, left},
+      done.after<submission_result>([this, paid_by_others](const submission_result& shared) {
+        result<void> all;
+        for (const auto& each : shared.operations)
+          if (each.receipt)
+            author_keys_.shared(*each.id, each.receipt->ok());
+          else if (each.state != operation_state::refused)
+            all = unshared_key("the mesh makes no progress");
+          else if (paid_by_others.contains(*each.id))
+            author_keys_.shared(*each.id, /*is_done=*/false);
+          else
+            all = each.refusal;
+        return all;
+      }));
 }
 
 /// An id has a receipt, but of another attempt. Either the client has sent the same operation
