@@ -118,6 +118,11 @@ void password_store::cancel_invitations_by(const std::string& inviter) {
 result<void> password_store::invite(const invitation_terms& terms, std::string_view secret,
                                     std::int64_t now_ms) {
   const std::lock_guard lock(mutex_);
+  // An invitation ends the sessions of its account. One of them may have been stolen, and have
+  // invited others. Tokens stay valid, and so do the invitations that were made with them.
+  std::erase_if(invitations_, [&](const auto& entry) {
+    return entry.second.inviter == terms.account && entry.second.is_by_session;
+  });
   TALLYMESH_CHECK(erase(terms.account));
   if (passwords_.size() + invitations_.size() >= max_accounts / (terms.is_hosted ? 2 : 1))
     return make_error(

@@ -111,6 +111,18 @@ BOOST_FIXTURE_TEST_CASE(an_invitation_ends_when_its_inviter_is_reset, enrolled_c
   BOOST_TEST(enrol("second") == "invalid_invitation");
 }
 
+BOOST_FIXTURE_TEST_CASE(an_invitation_by_a_session_ends_when_its_inviter_is_invited,
+                        enrolled_clerk) {
+  invite("by token");
+  store
+      ->invite({.account = "thief@hq", .inviter = "admin@hq", .is_by_session = true},
+               "by session", now_ms)
+      .value();
+  store->invite({"admin@hq", "admin@hq"}, "anew", now_ms).value();
+  BOOST_TEST(!store->terms_of("by session", now_ms).has_value());
+  BOOST_TEST(store->terms_of("by token", now_ms).has_value());
+}
+
 BOOST_FIXTURE_TEST_CASE(the_file_has_a_hash_and_must_be_private, enrolled_clerk) {
   const auto content = configs::read_private(settings.file).value();
   BOOST_TEST(content.find("$argon2id$") != content.npos);
