@@ -21,10 +21,18 @@ result<void> live_tokens::refresh() {
   struct stat now {};
   ::stat(file_.c_str(), &now); // if it fails, `load` says why
   const std::lock_guard guard(lock_);
-  if (seen_ && same_file(now, *seen_)) return {};
+  const bool has_changed = !seen_ || !same_file(now, *seen_);
+  if (!has_changed && (!retry_at_ || std::chrono::steady_clock::now() < *retry_at_)) return {};
   seen_ = now;
-  TALLYMESH_TRY(auto read, configs::token_list::load(file_));
-  tokens_ = std::make_shared<const configs::token_list>(std::move(read));
+  auto read = configs::token_list::load(file_);
+  if (!read) {
+    // The cause can pass without a change of the file, such as a lack of file descriptors.
+    retry_at_ = std::chrono::steady_clock::now() + std::chrono::seconds(1);
+    if (has_changed) return read.error();
+    return {};
+  }
+  retry_at_.reset();
+  tokens_ = std::make_shared<const configs::token_list>(std::move(*read));
   history.follow(*tokens_, wall_clock_ms());
   if (!tokens_->void_tokens().empty()) on_void_tokens_();
   return {};

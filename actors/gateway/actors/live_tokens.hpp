@@ -8,6 +8,7 @@
 #include "actors/gateway/login/token_history.hpp"
 #include "configs/tokens.hpp"
 
+#include <chrono>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -44,6 +45,7 @@ private:
   std::shared_ptr<const configs::token_list> tokens_ =
       std::make_shared<const configs::token_list>();
   std::optional<struct stat> seen_; ///< all zero if the file was missing
+  std::optional<std::chrono::steady_clock::time_point> retry_at_; ///< after an error
 };
 
 } // namespace tallymesh::gateway
