@@ -1,5 +1,6 @@
 #include "actors/runtime/vote_keys.hpp"
 
+#include "actors/runtime/bootstrap.hpp"
 #include "actors/runtime/log.hpp"
 #include <fcntl.h>
 #include <fstream>
@@ -110,6 +111,9 @@ result<opened_votes> open_votes(const configs::node_config& config, std::uint32_
   auto starts = begin(has_run);
   if (!starts
       && (starts.error().code == errc::not_found || starts.error().code == errc::damaged)) {
+    // S16.7: the node may lack blocks, too. We record that first, because the new log hides the
+    // loss from the next start if this one fails.
+    TALLYMESH_CHECK(require_bootstrap(config));
     const auto planned = planned_loss(config);
     out = {.log = nullptr,
            .lost = planned.empty() ? starts.error().context : planned,

@@ -1,6 +1,9 @@
 // S27: a vote key is never used without the record of what it has signed.
+#include "actors/runtime/bootstrap.hpp"
 #include "actors/runtime/vote_keys.hpp"
 #include "tests/unit/storage/storage_fixture.hpp"
+
+#include <fstream>
 
 namespace node_vote_keys_tests {
 
@@ -68,6 +71,16 @@ BOOST_AUTO_TEST_CASE(s27_a_key_without_its_log_is_destroyed) {
   offer(2);
   start();
   BOOST_TEST(!has(2));
+}
+
+BOOST_AUTO_TEST_CASE(s16_a_node_with_lost_votes_bootstraps_also_after_a_failed_start) {
+  create_directory(config.data_directory / "ledger");
+  std::ofstream(config.data_directory / "ledger" / "data.mdb").put('x');
+  BOOST_TEST(!node::must_bootstrap(config).value());
+  remove_all(votes);
+  create_directory(votes);
+  BOOST_TEST(!start());
+  BOOST_TEST(node::must_bootstrap(config).value());
 }
 
 BOOST_AUTO_TEST_SUITE_END()

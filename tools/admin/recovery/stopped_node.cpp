@@ -61,7 +61,6 @@ const recovery_plan* stopped_node::awaited_plan() const {
 // Such a node may also lack blocks, so it must bootstrap at its next start (S16.7).
 result<std::unique_ptr<storage::vote_log>> stopped_node::open_vote_log() const {
   TALLYMESH_TRY(auto votes, node::open_votes(config_, epoch(), std::nullopt, head_.height > 0));
-  if (!votes.lost.empty()) TALLYMESH_CHECK(node::require_bootstrap(config_));
   return std::move(votes.log);
 }
 
