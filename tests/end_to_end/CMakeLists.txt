@@ -149,7 +149,7 @@ mesh_test(quotas)
 # Evidence, encryption and erasure
 mesh_test(proofs)
 mesh_test(foreign_verifier EXTENDED)
-mesh_test(certificates CONTRACT erasure SCENARIOS old_keys lying_node EXTENDED_SCENARIOS shared_operation_ids guessing public_salts)
+mesh_test(certificates CONTRACT erasure SCENARIOS old_keys lying_node EXTENDED_SCENARIOS shared_operation_ids many_orders guessing public_salts)
 test_size(rows 2000 2000 100000)
 mesh_test(encryption ${rows} SCENARIOS interfaces operations EXTENDED_SCENARIOS contracts faulty_author)
 mesh_test(encryption_keys SCENARIOS readers_join_and_leave EXTENDED_SCENARIOS a_reader_loses_its_files)

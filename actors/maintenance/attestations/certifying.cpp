@@ -325,7 +325,9 @@ private:
 task certifying() {
   const auto state = std::make_shared<certifier>();
   return {.name = "certificates of consistency",
-          .tables = {std::string(reconciliation::certificates_table)},
+          // A search finds only the oldest unsigned orders, so a signature makes room for more.
+          .tables = {std::string(reconciliation::certificates_table),
+                     std::string(reconciliation::signatures_table)},
           .run = [state](const node::context& context,
                          std::size_t limit) { return state->run(context, limit); },
           .is_unfinished = [state] { return state->is_unfinished(); },
