@@ -18,8 +18,12 @@ result<void> vote_keys::add(std::uint32_t epoch, const signing_key& key) {
 
 result<signing_key> vote_keys::offer(std::uint32_t epoch) {
   const std::lock_guard guard(lock_);
-  if (const auto known = signing_key::load(file_of(epoch))) return known;
+  const auto known = signing_key::load(file_of(epoch));
+  if (known) return known;
   std::error_code missing;
+  // The chain may have the offer of a key that cannot be opened now, so we must keep it.
+  if (known.error().code == errc::not_found && exists(file_of(epoch), missing))
+    return known.error();
   std::filesystem::remove(file_of(epoch), missing); // otherwise a wrong mode would stay
   const auto key = signing_key::generate();
   TALLYMESH_CHECK(add(epoch, key));

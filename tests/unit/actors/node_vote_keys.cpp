@@ -4,6 +4,7 @@
 #include "tests/unit/storage/storage_fixture.hpp"
 
 #include <fstream>
+#include <sys/resource.h>
 
 namespace node_vote_keys_tests {
 
@@ -38,6 +39,18 @@ BOOST_AUTO_TEST_CASE(s27_an_offered_key_survives_a_restart) {
   const auto offered = offer(2);
   BOOST_TEST(start());
   BOOST_TEST((node::vote_keys(config).offer(2).value().public_part() == offered));
+}
+
+BOOST_AUTO_TEST_CASE(s27_an_offered_key_survives_a_lack_of_file_descriptors) {
+  const auto offered = offer(2);
+  rlimit usual{};
+  BOOST_TEST_REQUIRE(::getrlimit(RLIMIT_NOFILE, &usual) == 0);
+  const rlimit exhausted{0, usual.rlim_max};
+  ::setrlimit(RLIMIT_NOFILE, &exhausted);
+  const bool has_failed = !keys.offer(2).has_value();
+  ::setrlimit(RLIMIT_NOFILE, &usual);
+  BOOST_TEST(has_failed);
+  BOOST_TEST((offer(2) == offered));
 }
 
 BOOST_AUTO_TEST_CASE(s27_the_key_of_genesis_is_copied_only_once) {
