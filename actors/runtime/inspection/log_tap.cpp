@@ -4,12 +4,15 @@
 
 #include "actors/runtime/log.hpp"
 
+#include <map>
+
 namespace tallymesh::introspector {
 
 namespace {
 
 std::mutex tap_lock;
-std::shared_ptr<log_tap> tap; // by tap_lock
+std::shared_ptr<log_tap> tap;                 // by tap_lock
+std::map<const meter*, int> actor_log_levels; // by tap_lock; the keys are only compared
 
 } // namespace
 
@@ -70,11 +73,16 @@ std::vector<log_line> log_tap::follow(std::uint64_t& last_seen, std::size_t max_
 
 void set_log_level(int level) {
   if (const auto installed = the_log_tap()) installed->set_general(level);
+  const std::lock_guard guard(tap_lock);
+  for (const auto& each : actor_log_levels)
+    if (each.second >= 0) level = std::min(level, each.second);
   spdlog::set_level(static_cast<spdlog::level::level_enum>(level));
 }
 
 void set_log_level(meter& meter, int level) {
+  const std::lock_guard guard(tap_lock);
   meter.log_level = level;
+  actor_log_levels[&meter] = level;
   // spdlog filters before the tap does, so it must let this level pass for all actors.
   if (level >= 0 && level < spdlog::get_level())
     spdlog::set_level(static_cast<spdlog::level::level_enum>(level));

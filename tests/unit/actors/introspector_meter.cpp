@@ -2,6 +2,7 @@
 #include "actors/runtime/inspection/inspected.hpp"
 
 #include "actors/runtime/inspection/log_tap.hpp"
+#include "actors/runtime/log.hpp"
 
 #include <boost/test/unit_test.hpp>
 #include <caf/scheduler/test_coordinator.hpp>
@@ -251,6 +252,18 @@ BOOST_AUTO_TEST_CASE(a_follower_of_the_log_gets_each_line_or_a_warning_about_it)
   const auto late = next_lines();
   BOOST_TEST(late.at(0).text.starts_with("7 lines were skipped"));
   BOOST_TEST(late.at(1).number == 308u);
+}
+
+BOOST_AUTO_TEST_CASE(the_general_log_level_does_not_silence_an_actor_with_its_own) {
+  const auto former = spdlog::get_level();
+  introspector::meter verbose;
+  set_log_level(verbose, spdlog::level::debug);
+  set_log_level(spdlog::level::info);
+  BOOST_TEST((spdlog::get_level() == spdlog::level::debug));
+  set_log_level(verbose, -1);
+  set_log_level(spdlog::level::info);
+  BOOST_TEST((spdlog::get_level() == spdlog::level::info));
+  spdlog::set_level(former);
 }
 
 BOOST_AUTO_TEST_SUITE_END()
