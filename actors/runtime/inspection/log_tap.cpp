@@ -34,7 +34,12 @@ void log_tap::log(const spdlog::details::log_msg& message) {
   log_line line;
   line.wall_ms = duration_cast<milliseconds>(message.time.time_since_epoch()).count();
   line.level = message.level;
-  line.text.assign(message.payload.data(), std::min(message.payload.size(), max_line_bytes));
+  const std::string_view text(message.payload.data(), message.payload.size());
+  auto size = std::min(text.size(), max_line_bytes);
+  // A cut inside a character would make the line invalid UTF-8, which operators are not shown.
+  while (size > 0 && size < text.size() && (text[size] & 0xC0) == 0x80)
+    --size;
+  line.text = text.substr(0, size);
   const std::lock_guard guard(lock_);
   line.number = ++last_;
   lines_.push_back(std::move(line));

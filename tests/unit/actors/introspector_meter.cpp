@@ -266,6 +266,13 @@ BOOST_AUTO_TEST_CASE(the_general_log_level_does_not_silence_an_actor_with_its_ow
   spdlog::set_level(former);
 }
 
+BOOST_AUTO_TEST_CASE(a_long_log_line_is_cut_between_characters) {
+  log_tap sink(std::make_shared<spdlog::sinks::null_sink_mt>());
+  const std::string start(log_tap::max_line_bytes - 2, 'x'), line = start + "汉字";
+  sink.log(spdlog::details::log_msg("test", spdlog::level::info, line));
+  BOOST_TEST(sink.after(0, 1, spdlog::level::info).at(0).text == start);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace introspector_meter_tests
