@@ -412,7 +412,8 @@ void hub::receive(connection& connection, const std::vector<char>& wire) {
         [this, &connection](const public_key& key) { return admit(connection, key); });
   }
   connection.has_received = true;
-  if (connection.with) connection.with->totals.bytes_in += raw.size();
+  if (connection.with && (connection.dialed || connection.tls->established()))
+    connection.with->totals.bytes_in += raw.size();
   plain_.clear();
   const auto decrypted = connection.tls->receive(raw, plain_);
   // Bytes are counted here, and frames in `take`. Only operators have a limit on either.
@@ -708,15 +709,19 @@ void hub::flush_output(connection& connection) {
 
 void hub::refuse(connection& connection, const std::string& kind, const std::string& why,
                  link_failure::kind failure) {
-  if (connection.with && connection.at == connection::stage::handshake && !connection.is_probe)
+  // Anybody can show a peer's public key. Only the end of the TLS handshake proves who it is.
+  const bool is_known =
+      connection.with
+      && (connection.dialed || (connection.tls && connection.tls->established()));
+  if (is_known && connection.at == connection::stage::handshake && !connection.is_probe)
     ++connection.with->totals.handshake_failures;
   if (!may_fail_silently(connection))
-    log_.note(
-        now_, kind, connection.address,
-        fmt::format("{} {} refused: {}", connection.dialed ? "link to" : "connection from",
-                    connection.with ? connection.with->name() + " (" + connection.address + ")"
-                                    : connection.address,
-                    why));
+    log_.note(now_, kind, connection.address,
+              fmt::format("{} {} refused: {}",
+                          connection.dialed ? "link to" : "connection from",
+                          is_known ? connection.with->name() + " (" + connection.address + ")"
+                                   : connection.address,
+                          why));
   if (connection.dialed && !may_fail_silently(connection))
     report_failure(*connection.dialed, {failure, why});
   finish(connection, ending::let_finish, why);
