@@ -28,6 +28,13 @@ error with_unknown_outcome(error failure) {
   return failure;
 }
 
+/// False if the request has failed before any of it was sent.
+bool may_have_been_sent(const error& failure) {
+  return is_temporary(failure)
+         && failure.context.find(": cannot connect: ") == std::string::npos
+         && failure.context.find(": cannot establish TLS: ") == std::string::npos;
+}
+
 result<std::string> successful_body(http_client& gateway, const http_request& request) {
   TALLYMESH_TRY(auto response, gateway.send(request));
   // "Not found" is an answer from the node's tables, too, and can be as old as any other.
@@ -206,20 +213,30 @@ result<json::value> connection::get(const std::string& path, const parameters& q
 result<receipt> connection::wait_for_receipt(const http_request& request, const std::string& id,
                                              retry policy) {
   std::optional<receipt> received;
-  TALLYMESH_CHECK(repeat(policy, request.timeout, [&](http_client& gateway) -> result<void> {
-    TALLYMESH_TRY(const auto response, gateway.send(request));
+  // Once an attempt may have reached a node, the refusal of a later one proves nothing.
+  bool may_be_executed = false;
+  const auto ended = repeat(policy, request.timeout, [&](http_client& gateway) -> result<void> {
+    const auto answer = gateway.send(request);
+    if (!answer) {
+      if (may_have_been_sent(answer.error())) may_be_executed = true;
+      return answer.error();
+    }
+    const auto& response = *answer;
     if (response.status / 100 != 2) {
       const auto failure = error_in(response, gateway.target());
+      if (response.status >= 500 && failure.reason != "catching_up") may_be_executed = true;
       return response.status >= 500 && !is_temporary(failure) ? with_unknown_outcome(failure)
                                                               : failure;
     }
+    may_be_executed = true;
     auto status = body_in<api::operation_status>(response.body, gateway.target(), request.path);
     if (!status) return with_unknown_outcome(status.error());
     if (auto* final_receipt = std::get_if<receipt>(&*status))
       received = std::move(*final_receipt);
     if (received) return {};
     return error{errc::unavailable, "operation " + id + " is not final after 30 s", "pending"};
-  }));
+  });
+  if (!ended) return may_be_executed ? with_unknown_outcome(ended.error()) : ended.error();
   read_after(received->height);
   return std::move(*received);
 }

@@ -257,6 +257,21 @@ BOOST_AUTO_TEST_CASE(an_operation_that_may_be_executed_does_not_look_refused) {
   BOOST_TEST((error_after(problem_answer(400, "wrong_type")) == errc::malformed));
 }
 
+BOOST_AUTO_TEST_CASE(a_refused_repetition_does_not_hide_that_an_operation_may_be_executed) {
+  const auto error_after = [](const server_answer& first) {
+    std::atomic<int> requests = 0;
+    server gate([&](const received_request&) -> std::optional<server_answer> {
+      if (++requests == 1) return first;
+      return problem_answer(400, "wrong_type");
+    });
+    const auto received = connection(gate.target(), {.retry_for = 60s}).submit({"a", "b"});
+    BOOST_REQUIRE(!received.has_value());
+    return received.error().code;
+  };
+  BOOST_TEST((error_after({202, R"({"id":"1","status":"pending"})"}) == errc::unavailable));
+  BOOST_TEST((error_after(problem_answer(503, "catching_up")) == errc::malformed));
+}
+
 BOOST_AUTO_TEST_CASE(a_connection_reads_its_own_writes_at_the_next_gateway) {
   server first([&](const received_request& x) {
     return x.method == "POST"
