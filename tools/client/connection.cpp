@@ -295,7 +295,7 @@ result<std::optional<row>> connection::find_row(std::string_view table, const ro
   auto answer = row_details(table, key);
   // Only the node's code "not_found" means that there is no such row. Other errors can have the
   // status 404, too.
-  if (!answer && answer.error().name() != "not_found") return answer.error();
+  if (!answer && answer.error().reason != "not_found") return answer.error();
   if (!answer) return std::optional<row>();
   return std::optional(row::from(std::move(*answer)));
 }

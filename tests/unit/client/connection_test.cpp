@@ -146,6 +146,13 @@ BOOST_AUTO_TEST_CASE(a_refusal_shows_its_detail_and_code) {
   BOOST_TEST(answer.error().context == gate.target().url() + ": no table x (not_found)");
 }
 
+BOOST_AUTO_TEST_CASE(only_the_node_can_say_that_a_row_is_absent) {
+  server proxy([](const received_request&) { return server_answer{404, "<html>"}; });
+  BOOST_TEST(!connection(proxy.target()).find_row("a.b", {"1"}).has_value());
+  server gate([](const received_request&) { return problem_answer(404, "not_found"); });
+  BOOST_TEST(!connection(gate.target()).find_row("a.b", {"1"}).value().has_value());
+}
+
 BOOST_AUTO_TEST_CASE(an_answer_that_is_not_json_is_an_error_of_one_line) {
   server gate([](const received_request&) -> std::optional<server_answer> {
     return server_answer{200, "<html>\n", ""};

@@ -281,7 +281,7 @@ result<void> table_reader::read_row(const client::row_key& key, row_block& rows)
   const auto entry = context_.client.row_details(
       schema_.source.table, key, {{"at", context_.height}, last_change_parameter()});
   // A row that did not exist at the height of the query is not found, which is no error.
-  if (!entry) return entry.error().name() == "not_found" ? result<void>() : entry.error();
+  if (!entry) return entry.error().reason == "not_found" ? result<void>() : entry.error();
   count_rows(1);
   append_listed(*entry, rows);
   return {};
@@ -324,7 +324,7 @@ result<api::change_page> table_reader::read_changes(const client::row_key& key,
   if (!key.empty()) query.emplace_back("follow", "false");
   auto page = key.empty() ? context_.client.changes(schema_.source.table, query)
                           : context_.client.history(schema_.source.table, key, query);
-  if (!page && page.error().name() == "not_found") return api::change_page(); // no such key
+  if (!page && page.error().reason == "not_found") return api::change_page(); // no such key
   if (page) count_rows(page->changes.size());
   return page;
 }
