@@ -244,17 +244,24 @@ result<receipt> connection::wait_for_receipt(const http_request& request, const 
 result<receipt> connection::submit(const operation& request) {
   const auto plain = request.to_json();
   const auto& signer = gateways_.front().target().signer;
-  TALLYMESH_TRY(const auto body, signer ? signer->sign(*this, plain) : plain);
   const auto& verifier = gateways_.front().target().verifier;
-  if (verifier) TALLYMESH_CHECK(verifier->expect(*this, body, /*blank_is_missing=*/false));
-  // Other nodes accept an operation only with the account's signature. The signer returns one
-  // that it cannot sign unchanged, and that one must stay at the account's own node.
-  auto received =
-      wait_for_receipt({.method = http_method::post,
-                        .path = "/v1/operations?wait=finalized&timeout_ms=30000",
-                        .body = body,
-                        .timeout = receipt_timeout},
-                       request.id, body == plain ? retry::at_first : retry::anywhere);
+  const auto sign_and_send = [&]() -> result<receipt> {
+    TALLYMESH_TRY(const auto body, signer ? signer->sign(*this, plain) : plain);
+    if (verifier) TALLYMESH_CHECK(verifier->expect(*this, body, /*blank_is_missing=*/false));
+    // Other nodes accept an operation only with the account's signature. The signer returns one
+    // that it cannot sign unchanged, and that one must stay at the account's own node.
+    return wait_for_receipt({.method = http_method::post,
+                             .path = "/v1/operations?wait=finalized&timeout_ms=30000",
+                             .body = body,
+                             .timeout = receipt_timeout},
+                            request.id, body == plain ? retry::at_first : retry::anywhere);
+  };
+  auto received = sign_and_send();
+  if (signer && !received && received.error().reason == "unsigned_operation") {
+    signer->forget_contracts();
+    // An unknown outcome stays, because a second refusal would hide it.
+    if (!is_temporary(received.error())) received = sign_and_send();
+  }
   if (!received || !verifier) return received;
   const auto line = api::to_json(*received);
   const auto readable = api::parse<receipt>(line); // the verifier skips what it cannot read

@@ -363,9 +363,17 @@ result<http_response> loader::post(connection& node, const chunk& rows, bool is_
 /// permanently.
 bool loader::send(lane& gateway_lane, connection& node, chunk& rows) {
   auto pause = first_pause;
+  const auto& signer = gateway_lane.gateway.signer;
+  bool has_signed_again = false;
   for (bool is_first = true; !rows.empty(); is_first = false) {
     const auto answer = post(node, rows, is_first);
     if (answer && answer->status == 200) {
+      // If the signer had an outdated contract, we send the chunk once more. But a window of 1
+      // promises the order of the rows, so there no other row may have been executed.
+      const auto badly_signed = signer ? signer->note_refusals(answer->body) : std::size_t{0};
+      if (badly_signed > 0 && (settings_.window != 1 || badly_signed == rows.size())
+          && !std::exchange(has_signed_again, true))
+        continue;
       const auto before = rows.size();
       if (account(gateway_lane, rows, answer->body)) continue;
       if (rows.size() < before) pause = first_pause;

@@ -205,6 +205,25 @@ result<void> request_signer::encrypt(connection& node, std::vector<draft>& draft
   return {};
 }
 
+void request_signer::forget_contracts() {
+  const std::lock_guard guard(mutex_);
+  if (known_) known_->contracts.clear();
+}
+
+std::size_t request_signer::note_refusals(std::string_view answer) {
+  constexpr std::string_view code = "unsigned_operation";
+  std::size_t count = 0;
+  while (!answer.empty()) {
+    const auto line = take_line(answer);
+    if (line.find(code) == std::string_view::npos) continue; // saves parsing the receipts
+    const auto parsed = api::parse<api::result_line>(line);
+    const auto* refused = parsed ? std::get_if<api::refused_line>(&*parsed) : nullptr;
+    if (refused && refused->code == code) ++count;
+  }
+  if (count > 0) forget_contracts();
+  return count;
+}
+
 result<std::string> request_signer::sign(connection& node, std::string_view lines,
                                          bool blank_is_missing) {
   const bool ends_lines = lines.ends_with('\n');
@@ -215,10 +234,7 @@ result<std::string> request_signer::sign(connection& node, std::string_view line
     // The contract may have a new version, so we fetch the declarations again, but only once.
     if (next.refusal && !has_learnt_again) {
       has_learnt_again = true;
-      {
-        const std::lock_guard guard(mutex_);
-        known_->contracts.clear();
-      }
+      forget_contracts();
       TALLYMESH_TRY(next, read(node, line, blank_is_missing));
     }
     drafts.push_back(std::move(next));

@@ -28,6 +28,13 @@ public:
   result<std::string> sign(connection& node, std::string_view lines,
                            bool blank_is_missing = false);
 
+  /// Call it when a node refuses a signature. A new version of a contract can give the same
+  /// JSON another type, which `sign` cannot notice. It then fetches the declarations again.
+  void forget_contracts();
+  /// Counts the refused signatures in the answer to `connection::submit_lines`, and calls
+  /// `forget_contracts` if there are any.
+  std::size_t note_refusals(std::string_view answer);
+
 private:
   struct known_facts;
   struct draft;

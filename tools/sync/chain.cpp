@@ -60,11 +60,18 @@ void chain_view::note_frozen(const std::string& target) { frozen_.insert(contrac
 result<std::vector<api::result_line>> submit_lines(client::connection& node, std::string lines,
                                                    std::size_t count,
                                                    const client::parameters& query) {
-  if (const auto signer = node.target().signer) {
-    TALLYMESH_TRY(lines, signer->sign(node, lines));
+  const auto signer = node.target().signer;
+  const auto sign_and_send = [&]() -> result<client::http_response> {
+    if (!signer) return node.submit_lines(std::move(lines), query, std::chrono::seconds(30));
+    TALLYMESH_TRY(auto signed_lines, signer->sign(node, lines));
+    return node.submit_lines(std::move(signed_lines), query, std::chrono::seconds(30));
+  };
+  TALLYMESH_TRY(auto response, sign_and_send());
+  // The signer may have had an outdated contract. We repeat the request only if none of it was
+  // executed, because the order of the operations must not change.
+  if (signer && response.status == 200 && signer->note_refusals(response.body) == count) {
+    TALLYMESH_TRY(response, sign_and_send());
   }
-  TALLYMESH_TRY(const auto response,
-                node.submit_lines(std::move(lines), query, std::chrono::seconds(30)));
   if (response.status != 200) return client::error_in(response, node.target());
   std::vector<api::result_line> responses;
   for (std::string_view rest = response.body; !rest.empty();) {

@@ -124,6 +124,48 @@ BOOST_AUTO_TEST_CASE(a_row_with_an_empty_cell_is_signed) {
   BOOST_TEST(sent.find("\"signature\":") != std::string::npos, sent);
 }
 
+BOOST_AUTO_TEST_CASE(a_refused_signature_is_made_again_with_the_contract_in_force) {
+  ledger held;
+  std::atomic<bool> is_outdated = false;
+  server node([&](const received_request& x) -> std::optional<server_answer> {
+    if (x.path == "/v1/session")
+      return server_answer{200, api::to_json(api::session{.name = "li-na",
+                                                          .home = "hq",
+                                                          .tier = "level1",
+                                                          .scopes = {"write"},
+                                                          .chain = std::string(64, 'a')})};
+    if (x.path.starts_with("/v1/contracts/people")) {
+      is_outdated = false;
+      return server_answer{
+          200, api::to_json(api::contract_with_source{
+                   {}, R"(return { contract = 'people', version = 1, tables = { persons = {
+        key = {'id'}, fields = { id = text{max=8} }, store = {'anyone'} } } })"})};
+    }
+    if (!is_outdated) return server_answer{200, held.execute(x.body), ""};
+    if (!x.body.ends_with('\n')) return problem_answer(422, "unsigned_operation");
+    const auto id = text_at(*parse_json(x.body), "id");
+    return server_answer{
+        200, line_of(api::refused_line{.id = id, .code = "unsigned_operation"}), ""};
+  });
+  auto to = node.target();
+  to.signer = std::make_shared<request_signer>(signing_key::generate());
+  const auto stored_rows = [&] {
+    loader sending({to}, {"people", "persons"}, small());
+    sending.add(0, {1, R"({"id":"ann"})", ""}, [] {});
+    return sending.finish([] {}).value().stored;
+  };
+  BOOST_TEST(stored_rows() == 1u);
+
+  is_outdated = true;
+  BOOST_TEST(stored_rows() == 1u);
+
+  is_outdated = true;
+  const client::operation request{
+      "people", "store",
+      boost::json::object{{"table", "persons"}, {"row", boost::json::object{{"id", "bob"}}}}};
+  BOOST_TEST(connection(to).submit(request).has_value());
+}
+
 BOOST_AUTO_TEST_CASE(rows_are_sent_in_requests_with_token_and_wait_through_all_gateways) {
   ledger held;
   std::atomic<int> wrong = 0;
