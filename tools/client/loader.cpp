@@ -200,6 +200,10 @@ bool loader::add(std::size_t to, input_row row, const std::function<void()>& whi
 
 bool loader::add_transaction(std::size_t to, const std::vector<input_row>& rows,
                              const std::function<void()>& while_waiting) {
+  if (rows.empty()) {
+    const std::lock_guard lock(mutex_);
+    return !failure_;
+  }
   pending entry{new_operation_id()};
   entry.text = R"({"id":")" + entry.id + R"(","steps":[)";
   for (const auto& row : rows) {

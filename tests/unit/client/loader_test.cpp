@@ -96,6 +96,17 @@ BOOST_AUTO_TEST_CASE(the_last_row_of_a_key_is_stored_last_although_the_first_is_
   BOOST_TEST(executed == "23123");
 }
 
+BOOST_AUTO_TEST_CASE(an_empty_transaction_is_not_sent) {
+  ledger held;
+  server node([&](const received_request& x) {
+    return server_answer{200, held.execute(x.body), ""};
+  });
+  loader sending({node.target()}, {"divisions", "cities"}, small());
+  BOOST_TEST(sending.add_transaction(0, {}, [] {}));
+  BOOST_TEST(sending.finish([] {}).has_value());
+  BOOST_TEST(held.executed.empty());
+}
+
 BOOST_AUTO_TEST_CASE(a_row_with_an_empty_cell_is_signed) {
   ledger held;
   std::string sent;
