@@ -328,6 +328,17 @@ mirrors_follow_contracts_and_rights() {
 }
 lacks_phone() { ! db 'select phone from people' 2> /dev/null && db_is 'select city from people' x; }
 
+scenario a_disabled_account_loses_its_mirrors_while_a_load_is_pending sqlite
+a_disabled_account_loses_its_mirrors_while_a_load_is_pending() {
+  put people '{"id":"p","phone":"1","age":30}'
+  init 0 --mirror trade.people=people --history
+  once
+  db "delete from tally_state where name = 'loaded_for'"
+  expect 0 "$tally" account disable erp
+  timeout "$deadline_s" "$tally" sync run sync.toml --once > /dev/null 2>&1 && fail "a disabled account has run"
+  db_gives 'select count(*) from people; select count(*) from tally_history' 0 0
+}
+
 scenario the_only_value_column_of_a_mirror_may_change_its_type mariadb
 the_only_value_column_of_a_mirror_may_change_its_type() {
   init 0 --mirror trade.marks=marks

@@ -225,13 +225,14 @@ result<void> write_history(local_database& local, const plan& planned,
 result<bool> empty_mirrors(local_database& local) {
   const auto& sql = local.sql();
   TALLYMESH_TRY(const auto state, local.state());
-  if (state.loaded_for.empty() || state.keeps_lost_rows) return false;
+  // An empty `loaded_for` does not show that the rows are gone: a load can be pending.
+  if (!state.is_set_up() || state.keeps_lost_rows) return false;
   TALLYMESH_TRY(const auto keys, sql.foreign_keys(local.session()));
   TALLYMESH_TRY(const auto rights, sql.rights(local.session()));
-  auto all = sql.script("clear_history");
-  append(all, store_state(sql, {{state_key::loaded_for, ""},
-                                {state_key::history_for, ""},
-                                {state_key::claimed_height, ""}}));
+  auto removals = sql.script("clear_history");
+  auto all = store_state(sql, {{state_key::loaded_for, ""},
+                               {state_key::history_for, ""},
+                               {state_key::claimed_height, ""}});
   for (const auto& [name, table] : state.tables)
     append(all,
            store_table_state(sql, name, table, transition(table, table_events::invalidated{})));
@@ -249,10 +250,19 @@ result<bool> empty_mirrors(local_database& local) {
         || would_fire_triggers)
       continue;
     if (rights.may_act_as_replica) append(all, sql.script("act_as_replica"));
-    all.push_back(sql.fill("delete_all_rows", {{"table", table.sql_name}}));
+    removals.push_back(sql.fill("delete_all_rows", {{"table", table.sql_name}}));
   }
-  TALLYMESH_CHECK(local.transaction([&] { return local.run_all(all); }));
-  return true;
+  bool has_emptied = !state.loaded_for.empty();
+  const auto remove_rows = [&]() -> result<void> {
+    TALLYMESH_CHECK(local.run_all(all));
+    for (const auto& removal : removals) {
+      TALLYMESH_TRY(const auto removed, local.run(removal));
+      has_emptied = has_emptied || removed > 0;
+    }
+    return {};
+  };
+  TALLYMESH_CHECK(local.transaction(remove_rows));
+  return has_emptied;
 }
 
 } // namespace tallymesh::tally::sync
