@@ -339,6 +339,21 @@ a_disabled_account_loses_its_mirrors_while_a_load_is_pending() {
   db_gives 'select count(*) from people; select count(*) from tally_history' 0 0
 }
 
+scenario no_height_is_claimed_while_a_mirror_is_blocked sqlite
+no_height_is_claimed_while_a_mirror_is_blocked() {
+  local claim="select count(*) from tally_state where name = 'height'"
+  init 0 --mirror trade.people=people --mirror trade.marks=marks
+  once
+  db 'create table notes (mark text references marks (id))'
+  put marks '{"id":"m","counter":1}'
+  put people '{"id":"p","phone":"1","age":30}'
+  once 2
+  db_gives "select count(*) from people; $claim" 1 0
+  db 'drop table notes'
+  once
+  db_gives "select count(*) from marks; $claim" 1 1
+}
+
 scenario the_only_value_column_of_a_mirror_may_change_its_type mariadb
 the_only_value_column_of_a_mirror_may_change_its_type() {
   init 0 --mirror trade.marks=marks

@@ -98,6 +98,19 @@ result<void> remove_mirrored(replica& transaction, const table_binding& binding,
   return fits ? make_error(errc::refused, failure->problem) : result<void>();
 }
 
+/// A mirror that has a problem is in neither of the plan's lists of tables.
+bool has_blocked_mirror(const plan& planned) {
+  const auto is_unlisted = [&](const problem& found) {
+    return !found.table.empty() && planned.of_local(found.table) == nullptr
+           && planned.blocked_table(found.table) == nullptr;
+  };
+  const auto is_unfollowed = [&](const std::string& chain) {
+    return planned.follower_of(chain) == nullptr;
+  };
+  return std::ranges::any_of(planned.problems, is_unlisted)
+         && std::ranges::any_of(planned.receivers, is_unfollowed);
+}
+
 /// The rows have different keys.
 result<rejected_rows> write_mirror(replica& transaction, const table_binding& binding,
                                    std::span<const mirrored_row> rows) {
@@ -166,6 +179,8 @@ result<void> load_mirror_rows(replica& transaction, const table_binding& binding
 
 result<void> claim_mirror_height(local_database& local, const plan& planned,
                                  std::uint64_t height) {
+  // A blocked mirror misses changes, and nothing in the inbox shows that (R2.9).
+  if (has_blocked_mirror(planned)) return local.set_state({{state_key::claimed_height, ""}});
   std::vector<std::string> mirrors;
   for (const auto& binding : planned.tables)
     if (binding.settings.is_mirror()) mirrors.push_back(binding.settings.chain);
