@@ -115,6 +115,24 @@ undo_restores_a_value_that_the_chain_never_had() {
   db_gives 'select name from items order by id' mine theirs
 }
 
+scenario undo_writes_no_value_into_another_row_with_the_key sqlite
+undo_writes_no_value_into_another_row_with_the_key() {
+  create_items
+  share_items 2
+  put items '{"id":1,"name":"theirs"}'
+  db "update items set name = 'mine' where id = 1"
+  once 1
+  on 0 discard --all
+  once
+  delete items 1
+  once
+  put items '{"id":1,"name":"other"}'
+  once
+  on 1 undo --all --yes
+  db_gives 'select name from items where id = 1' other
+  db_gives "select count(*) from tally_undo where action = 'update'" 1
+}
+
 # --- Erasures
 
 scenario erasures_reach_the_database

@@ -217,6 +217,11 @@ order by number desc limit {count}
 -- name: count_copies
 select count(*) from {tally_undo}
 
+-- name: later_delete_of_copy
+select later.number from {tally_undo} earlier join {tally_undo} later
+  on later.row_key = earlier.row_key and later.local_table = earlier.local_table and later.row_id = earlier.row_id
+where earlier.number = {number} and later.number > earlier.number and later.action = 'delete' limit 1
+
 -- name: copies_of_keys
 select number, local_table, old_row, height, row_identity from {tally_undo} where row_key in {keys}
 

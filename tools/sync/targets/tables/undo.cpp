@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <numeric>
+#include <set>
 
 namespace tallymesh::tally::sync {
 
@@ -18,6 +19,10 @@ public:
         TALLYMESH_TRY(tables_[stored.copy.table], local_.describe(stored.copy.table));
       }
     TALLYMESH_CHECK(replica_.begin());
+    for (const auto& stored : copies) {
+      TALLYMESH_TRY(const bool is_taken, is_key_taken(stored));
+      if (is_taken) with_taken_key_.insert(stored.number);
+    }
     std::vector<std::size_t> left(copies.size());
     std::iota(left.begin(), left.end(), 0);
     TALLYMESH_TRY(const auto reasons, in_passes(replica_, left, [&](std::size_t i) {
@@ -50,10 +55,26 @@ public:
 private:
   static error refusal(std::string why) { return make_error(errc::refused, std::move(why)); }
 
+  /// Whether the row whose values were overwritten has been deleted since, and another one has
+  /// its key. We must ask before we restore anything, which removes the copy of that delete.
+  result<bool> is_key_taken(const stored_copy& stored) {
+    const auto& copy = stored.copy;
+    const auto& table = tables_.at(copy.table);
+    if (copy.action == undo_copy::kind::remove || copy.id.empty() || table.columns.empty())
+      return false;
+    TALLYMESH_TRY(const auto deletes,
+                  local_.select("later_delete_of_copy", {{"number", stored.number}}));
+    if (deletes.empty()) return false;
+    TALLYMESH_TRY(const auto present,
+                  replica_.read(table, matching(local_.sql(), table, copy.id)));
+    return !present.empty();
+  }
+
   result<void> restore_one(const stored_copy& stored) {
     const auto& copy = stored.copy;
     const auto& table = tables_.at(copy.table);
     if (table.columns.empty()) return refusal("there is no table " + copy.table);
+    if (with_taken_key_.contains(stored.number)) return refusal("another row has its key");
     // An erasure may have removed the copy since it was read.
     TALLYMESH_TRY(const auto removed,
                   local_.run(local_.sql().fill("delete_copy", {{"number", stored.number}})));
@@ -99,8 +120,10 @@ private:
         return refusal("rows of " + key.child.text()
                        + " refer to the values that it would replace");
     }
+    // The present row need not be that of `copy`. Without an identity, each erasure of the key
+    // covers the new copy (R4.2).
     undo_copy overwritten{copy.table, undo_copy::kind::undo, copy.id,      {},
-                          copy.cause, copy.height,           copy.identity};
+                          copy.cause, copy.height,           std::string()};
     for (const auto& [name, content] : values)
       if (present.at(name).type != database::cell_type::null)
         overwritten.values[name] = present.at(name);
@@ -125,6 +148,7 @@ private:
   const plan& plan_;
   replica replica_;
   std::map<std::string, local_table> tables_;
+  std::set<std::uint64_t> with_taken_key_; ///< numbers of copies
 };
 
 } // namespace
