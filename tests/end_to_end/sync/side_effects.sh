@@ -28,6 +28,22 @@ a_payment_counts_once() {
   both_give 'select balance from accounts' 130
 }
 
+scenario what_a_trigger_writes_into_a_blocked_table_is_not_sent sqlite
+what_a_trigger_writes_into_a_blocked_table_is_not_sent() {
+  db 'create table accounts (id int primary key, balance int); create table payments (id varchar(32) primary key, account int, amount int)'
+  create_trigger add_payment 'after insert' payments 'update accounts set balance = balance + new.amount where id = new.account'
+  init 0 --allow-trigger payments=add_payment --both-ways accounts=trade.accounts --receive payments=trade.payments
+  db 'insert into accounts values (1, 0)'
+  once
+  local entries
+  entries=$(db 'select count(*) from tally_outbox')
+  db 'alter table accounts rename column balance to total'
+  put payments '{"id":"theirs","account":1,"amount":100}'
+  once 2
+  db_gives 'select amount from payments' 100
+  db_gives "select count(*) <= $entries from tally_outbox" 1
+}
+
 scenario a_payment_counts_once_in_the_initial_load
 a_payment_counts_once_in_the_initial_load() {
   partner_pays theirs 100 100

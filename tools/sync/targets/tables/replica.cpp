@@ -112,7 +112,14 @@ result<void> replica::begin() {
   outbox_ = outbox_state::unused;
   TALLYMESH_CHECK(begin_as_applier());
   const auto sends = [](const table_binding& binding) { return binding.settings.sends(); };
-  if (plan_.reads_log() || std::ranges::none_of(plan_.tables, sends)) return {};
+  // A blocked table keeps its capture, and triggers of other tables can write it (R2.2).
+  const auto is_captured = [](const table_binding& binding) {
+    return binding.settings.sends() && !binding.sends_by_log;
+  };
+  if (plan_.reads_log()
+      || (std::ranges::none_of(plan_.tables, sends)
+          && std::ranges::none_of(plan_.blocked, is_captured)))
+    return {};
   // If this query fails, the state stays `locked`, which tells `begin_batch` where it has
   // failed.
   outbox_ = outbox_state::locked;

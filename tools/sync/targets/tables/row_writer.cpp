@@ -184,10 +184,14 @@ private:
     return is(row, row_write::kind::update) || is_reset_in_place(row)
            || (is_displaced(row) && local_columns(row).empty());
   }
-  bool is_shared(const sql_fragment& sql_name) const {
-    return std::ranges::any_of(plan_.tables, [&](const table_binding& binding) {
+  static bool has_table(const std::vector<table_binding>& tables,
+                        const sql_fragment& sql_name) {
+    return std::ranges::any_of(tables, [&](const table_binding& binding) {
       return binding.table.sql_name == sql_name;
     });
+  }
+  bool is_shared(const sql_fragment& sql_name) const {
+    return has_table(plan_.tables, sql_name) || has_table(plan_.blocked, sql_name);
   }
   /// Whether the chain says what becomes of the children.
   bool is_shared(const foreign_key& key) const {
@@ -574,7 +578,7 @@ private:
     for (const auto& key : replica_.foreign_keys()) {
       if (key.parent_table != whole_table) continue;
       TALLYMESH_TRY(const auto children, replica_.referrers_of(key, parent, row));
-      if (children.count == 0 || (is_shared(key.child_table) && depth == 0))
+      if (children.count == 0 || (has_table(plan_.tables, key.child_table) && depth == 0))
         continue; // the chain may delete them too
       TALLYMESH_TRY(const auto* described, replica_.describe(key.child_name));
       const auto& child = *described;
