@@ -120,9 +120,11 @@ bool accepts_all(const field& next, const field& now) {
 
 std::optional<std::string> changed_encryption(const std::string& owner,
                                               const std::vector<field>& now,
-                                              const std::vector<field>& next) {
+                                              const std::vector<field>& next,
+                                              const table* renaming = nullptr) {
   for (const auto& before : now) {
-    const auto* after = find_field(next, before.name);
+    const auto* after =
+        renaming ? renaming->find_renamed(before.name) : find_field(next, before.name);
     if (after == nullptr || (!before.is_encrypted && !after->is_encrypted)) continue;
     if (before.is_encrypted != after->is_encrypted || !accepts_all(*after, before))
       return owner + "." + before.name + " cannot change from " + before.type_text() + " to "
@@ -192,7 +194,7 @@ std::optional<std::string> upgrade_failed_precondition(const contract& now,
   for (const auto& before : now.tables)
     if (const auto* after = next.find_table(before.name))
       if (auto failed_precondition =
-              changed_encryption(before.full_name, before.fields, after->fields))
+              changed_encryption(before.full_name, before.fields, after->fields, after))
         return failed_precondition;
   for (const auto& before : now.actions)
     if (const auto* after = next.find_action(before.name))

@@ -143,6 +143,17 @@ BOOST_AUTO_TEST_CASE(a_new_version_can_only_widen_an_encrypted_field) {
   BOOST_TEST(failed_precondition("text{max=20}", phone));
 }
 
+BOOST_AUTO_TEST_CASE(an_encrypted_field_cannot_be_renamed_to_a_plain_one) {
+  const auto now = parse(crm_with(R"(encrypted(bytes{max=20}, {"level1"}))"), "a").value();
+  const auto is_refused = [&](const std::string& renamed) {
+    auto source = crm_with("optional(bytes{max=200})", renamed);
+    source.replace(source.rfind("phone"), 5, "picture");
+    return encryption::upgrade_failed_precondition(now, parse(source, "b").value()).has_value();
+  };
+  BOOST_TEST(is_refused("renamed = { phone = 'picture' },"));
+  BOOST_TEST(!is_refused(""));
+}
+
 BOOST_AUTO_TEST_CASE(lua_can_store_a_value_only_at_its_place) {
   const auto source = crm_with(R"(optional(encrypted(text{max=20}, {own})))", "", R"(
     actions = {
