@@ -126,8 +126,9 @@ bool is_named(std::string_view grantees, const actor& actor, bool is_admin) {
   const auto names = names_in(grantees);
   return std::any_of(names.begin(), names.end(), [&](std::string_view name) {
     if (name == "admins") return is_admin;
-    if (name == "anyone" || name == actor.party) return true;
+    // A party can have the name of a tier that it has left, so the tier comes first.
     if (const auto level = tier_named(name)) return *level == actor.at;
+    if (name == "anyone" || name == actor.party) return true;
     const auto at = name.find('@');
     return at != name.npos && name.substr(0, at) == actor.account
            && name.substr(at + 1) == actor.party;

@@ -43,9 +43,9 @@ static bool has_account(const mesh_facts::party& party, std::string_view grantee
   // The other grantees are groups. "admins" and "anyone" apply to each party, while the name of
   // a party or a tier must match this one.
   const bool needs_admin = grantee == "admins";
-  if (!needs_admin && grantee != "anyone" && grantee != party.name
-      && tier_named(grantee) != party.at)
-    return false;
+  const auto level = tier_named(grantee);
+  const bool names_this_party = level ? *level == party.at : grantee == party.name;
+  if (!needs_admin && grantee != "anyone" && !names_this_party) return false;
   return std::ranges::any_of(accounts, [&](const auto& each) {
     ++visited;
     return each.second.is_active && (each.second.is_admin || !needs_admin);

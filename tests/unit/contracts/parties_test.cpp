@@ -1,6 +1,7 @@
 // Parties without a node (contracts/parties.md), through the executor.
 #include "contracts/builtin/mesh/lifecycle.hpp"
 #include "contracts/builtin/mesh/parties.hpp"
+#include "contracts/execution/builtin_rows.hpp"
 #include "tests/unit/contracts/changing_mesh.hpp"
 
 namespace membership_tests {
@@ -120,6 +121,13 @@ BOOST_AUTO_TEST_CASE(a_refusal_names_the_entry_and_changes_nothing) {
   BOOST_TEST(change({{"name", "a"}, {"leave", true}}) == "has_node a");
   BOOST_TEST(change({{"name", "e"}, {"leave", true}, {"host", "a"}}) == "bad_entry e");
   BOOST_TEST((mesh().parties.size() == 6u && rows(parties::changes_table).empty()));
+}
+
+BOOST_AUTO_TEST_CASE(a_party_with_the_name_of_a_tier_loses_its_rights_with_the_tier) {
+  const contracts::actor moved{"clerk", "level1", tier::level3};
+  BOOST_TEST(!contracts::is_named("level1", moved, /*is_admin=*/false));
+  BOOST_TEST(contracts::is_named("level3", moved, /*is_admin=*/false));
+  BOOST_TEST(contracts::is_named("clerk@level1", moved, /*is_admin=*/false));
 }
 
 BOOST_AUTO_TEST_CASE(a_tier_changes_unless_nobody_could_change_the_rules_afterwards) {
