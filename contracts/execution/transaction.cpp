@@ -811,6 +811,7 @@ result<void, refusal> transaction::rekey(const table& table, std::span<const val
   TALLYMESH_TRY(const auto before, held(table, old_key));
   if (!before.row) return refuse(outcome::not_found, table.name);
   if (table.is_append_only) return refuse(outcome::wrong_state, table.name);
+  TALLYMESH_CHECK(check_not_erased(table, old_key)); // S33.8
   TALLYMESH_TRY(const auto old_row, decoded(*before.row));
   TALLYMESH_CHECK(charge(prices.comparison * table.fields.size() * row.size()));
   for (const auto& field : table.fields) {

@@ -69,6 +69,26 @@ BOOST_AUTO_TEST_CASE(an_erasure_order_deletes_the_row_and_records_author_time_an
   BOOST_TEST(text_in(all[0], "state") == "ordered");
 }
 
+BOOST_AUTO_TEST_CASE(a_deferred_rekey_is_refused_if_its_old_key_was_erased_meanwhile) {
+  const auto ordered_at = height;
+  next_block();
+  BOOST_TEST_REQUIRE(by_operation("coop", asked("A1")) == outcome::done);
+  next_block();
+  const auto store = [](transaction& tx) {
+    return tx.put("shop.orders", make_row({{"id", "A1"}, {"price", n(2)}}));
+  };
+  BOOST_TEST_REQUIRE(run(facts("hq", "clerk"), store).why == outcome::done);
+  next_block();
+  const auto change_key = [](transaction& tx) {
+    return tx.rekey(*rules()->find_table("shop.orders"), value_list{"A1"},
+                    make_row({{"id", "B1"}, {"price", n(1)}}));
+  };
+  auto deferred = facts("hq", "clerk");
+  deferred.deferred_since = ordered_at;
+  BOOST_TEST(run(deferred, change_key).why == outcome::wrong_state);
+  BOOST_TEST(run(facts("hq", "clerk"), change_key).why == outcome::done);
+}
+
 BOOST_AUTO_TEST_CASE(erasing_needs_its_own_right_and_a_reason) {
   BOOST_TEST(by_operation("hq", asked("A1")) == outcome::forbidden);
   BOOST_TEST(by_operation("coop", asked("A1", "")) == outcome::out_of_range);
