@@ -30,7 +30,7 @@ std::string key_of_row(const table& table, const value_map& row) {
   std::string text;
   for (const auto number : table.key) {
     const auto* cell = find(row, table.fields[number].name);
-    text += (text.empty() ? "" : ",") + (cell == nullptr ? "?" : cell->to_text());
+    append_key_part(text, number == table.key.front(), cell == nullptr ? "?" : cell->to_text());
   }
   return text;
 }

@@ -96,10 +96,8 @@ result<bool, refusal> reached_hourly_limit(transaction& tx, const quota_time_ind
 
 std::string key_text(const value_list& key) {
   std::string text;
-  for (const auto& each : key) {
-    if (&each != key.data()) text += ',';
-    text += each.to_text();
-  }
+  for (const auto& each : key)
+    append_key_part(text, &each == key.data(), each.to_text());
   return text;
 }
 

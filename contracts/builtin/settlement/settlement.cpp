@@ -306,16 +306,21 @@ result<void, refusal> settle_for(transaction& tx, std::string_view calling_contr
 
 // --- actions of the parties
 
-/// Parses a key whose values are separated by commas. The last value can contain commas.
+/// Parses a key whose values are separated by commas. As in `key_parts`, a backslash escapes a
+/// comma or a backslash. The last value can also contain plain commas.
 static result<value_list, refusal> key_from(const table& where, std::string_view text) {
   value_list key;
   for (const auto number : where.key) {
     const bool last = key.size() + 1 == where.key.size();
-    const auto end = last ? text.npos : text.find(',');
-    const auto parsed = value_from_text(where.fields[number], text.substr(0, end));
+    std::string part;
+    for (; !text.empty() && (last || text.front() != ','); text.remove_prefix(1)) {
+      if (text.starts_with("\\,") || text.starts_with("\\\\")) text.remove_prefix(1);
+      part += text.front();
+    }
+    const auto parsed = value_from_text(where.fields[number], part);
     if (!parsed) return refuse(outcome::malformed_arguments, "key");
     key.push_back(*parsed);
-    text.remove_prefix(end == text.npos ? text.size() : end + 1);
+    if (!text.empty()) text.remove_prefix(1);
   }
   return key;
 }

@@ -222,6 +222,21 @@ BOOST_AUTO_TEST_CASE(a_row_is_settled_only_by_its_contract_or_with_the_right_to_
       == outcome::forbidden); // a table without `settles`
 }
 
+BOOST_AUTO_TEST_CASE(a_comma_in_a_key_is_escaped_as_everywhere_else) {
+  const auto settle_order = [&](const std::string& key) {
+    return settle_action(
+        "hq", "transfer",
+        {{"to", "coop"}, {"amount", cents(1)}, {"table", "shop.orders"}, {"key", key}});
+  };
+  store_order("a,b", 1);
+  store_order("c,d", 1);
+  must(settle_order("a\\,b"));
+  must(settle_order("c,d"));
+  BOOST_TEST(why(try_to_store("a,b", 2)) == outcome::settled);
+  const value_list two_values{value("a,b"), value("c")};
+  BOOST_TEST(key_text(two_values) == "a\\,b,c");
+}
+
 BOOST_AUTO_TEST_CASE(a_new_version_never_reopens_settled_rows) {
   const auto version = [](std::string table) {
     return *parse("return { contract = 'shop', version = 2, tables = { " + table
