@@ -176,6 +176,11 @@ static result<void, refusal> set_state(transaction& tx, const value_map& entry,
                        {"state", std::string(state)},
                        {"disputed_by", std::move(disputed_by)},
                        {"reason", std::move(reason)}});
+  // An entry that is settled again has no dispute. `make_row` omits nulls, and `tx.put` merges.
+  if (state == "settled") {
+    put(row, "disputed_by", value());
+    put(row, "reason", value());
+  }
   return tx.put("settlement.entries", row);
 }
 

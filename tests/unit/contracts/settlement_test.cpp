@@ -529,6 +529,9 @@ BOOST_AUTO_TEST_CASE(withdrawing_a_dispute_restores_the_previous_state) {
   BOOST_TEST(due().empty());
   BOOST_TEST(why(settle_action("hq", "withdraw", {{"payer", "coop"}, {"number", n(1)}}))
              == outcome::done); // the rules name hq as arbiter
+  const auto entry = row("settlement.entries", {"CNY", "coop", n(1)});
+  BOOST_TEST(text_in(entry, "disputed_by").empty());
+  BOOST_TEST(text_in(entry, "reason").empty());
   BOOST_TEST(due() == "coop hq 500\n");
   BOOST_TEST(why(try_to_store("A1", 4)) == outcome::settled);
   BOOST_TEST(balance("coop") == -500);
