@@ -468,6 +468,20 @@ a_table_that_only_sends_waits_for_its_application() {
   once
 }
 
+scenario an_open_erasure_follows_its_table_to_a_new_name sqlite
+an_open_erasure_follows_its_table_to_a_new_name() {
+  send_secrets
+  anonymise trade.items 1 name
+  once 1
+  db 'create table goods (id int primary key, name varchar(20), quantity int, cost int);
+    insert into goods select * from items; drop table items'
+  set_in_file local '"goods"'
+  once 1
+  on 1 status
+  out_has 'set name in goods to NULL'
+  soon certificate_says waiting '{"hq/sync": "waiting"}'
+}
+
 scenario a_table_that_only_sends_can_let_us_erase
 a_table_that_only_sends_can_let_us_erase() {
   send_secrets

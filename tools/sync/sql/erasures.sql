@@ -23,6 +23,18 @@ update {tally_erasures}
 set stage = {stage}, local_key = {local_key}, last_entry = {last_entry}, old_values = {old_values}, problem = {problem}
 where number = {number} and stage <> 'kept'
 
+-- name: copy_erasure
+-- Gives another local table this order as it stands, unless that table has it already.
+insert into {tally_erasures} (height, place, local_table, chain_table, row_key, row_identity,
+  is_earlier_key, spared, fields, stage, local_key, last_entry, old_values)
+select e.height, e.place, {table_name}, e.chain_table, e.row_key, e.row_identity,
+  e.is_earlier_key, e.spared, e.fields, e.stage, e.local_key, e.last_entry, e.old_values
+from {tally_erasures} e
+left join {tally_erasures} same on same.local_table = {table_name} and same.height = e.height and same.row_key = e.row_key
+  and (same.place = e.place or (same.place is null and e.place is null))
+  and coalesce(same.row_identity, '') = coalesce(e.row_identity, '') and coalesce(same.fields, '') = coalesce(e.fields, '')
+where e.number = {number} and same.number is null
+
 -- name: set_erasure_stage
 update {tally_erasures} set stage = {stage}, problem = null where number in {numbers} and {is_open_erasure}
 

@@ -104,6 +104,15 @@ result<bool> eraser::examine(erased_row& row, const sync_state& state) {
   if (binding == nullptr && !row.local_table.empty()
       && std::ranges::count(plan_.problems, row.local_table, &problem::table) > 0)
     return stays(row, row.stage, row.local_table + " is blocked; see `tally sync check`");
+  // The table has left the file, but may only have been renamed. Each order is read once, so a
+  // table that shares the chain's table by now would never get it. It takes the order over.
+  for (const auto* bindings : {&plan_.tables, &plan_.blocked})
+    for (const auto& successor : *bindings)
+      if (binding == nullptr && successor.settings.chain == row.key.table) {
+        TALLYMESH_CHECK(ours_.execute(
+            "copy_erasure", {{"number", row.number},
+                             {"table_name", ours_.sql().text(successor.settings.local)}}));
+      }
   // Without a table, or without a key in it, there is no local row to look for. The source must
   // purge its own stores all the same.
   if (binding == nullptr || binding->rules.is_keyless) {
