@@ -139,7 +139,9 @@ outcome show_files_status(const settings& file, chain_view chain, health_evidenc
                           const invocation& args) {
   TALLYMESH_TRY(const auto store, files::open_store(file));
   auto& process = evidence.process;
+  if (process.head) TALLYMESH_CHECK(chain.refresh());
   auto lowest_height = UINT64_MAX;
+  std::uint64_t unverified = 0;
   json::array tables;
   std::vector<std::vector<cell>> rows;
   for (const auto& table : file.files->tables) {
@@ -150,8 +152,17 @@ outcome show_files_status(const settings& file, chain_view chain, health_evidenc
     }
     if (process.head) {
       TALLYMESH_TRY(const auto contract, chain.contract_of(table));
-      if (schema_of(contract, table, chain.self).declared == nullptr)
+      const auto schema = schema_of(contract, table, chain.self);
+      if (schema.declared == nullptr)
         process = {process_state::failing, unreadable_problem(table, chain.self), process.head};
+      // R6.7: the height does not show a recovery (F6) or new rights (F4). A process that runs
+      // notices these by itself.
+      if (process.state == process_state::stopped && stored->has_value()) {
+        const auto& written = **stored;
+        TALLYMESH_TRY(const auto recovery, unseen_recovery(chain.self, written.recoveries));
+        if ((recovery && !recovery->lossless) || written.visibility != schema.visibility)
+          ++unverified;
+      }
     }
     const auto manifest = stored->value_or(files::manifest());
     lowest_height = std::min(lowest_height, manifest.height);
@@ -169,6 +180,11 @@ outcome show_files_status(const settings& file, chain_view chain, health_evidenc
     evidence.receiving_lag_ms =
         receiving_lag_ms(chain, process, received_tables(file), lowest_height);
   evidence.max_lag_ms += std::uint64_t{file.files->flush_seconds} * 1000;
+  if (unverified > 0)
+    evidence.waits.push_back(
+        {"unverified",
+         "tables for which `tally sync run` has not yet examined a recovery or new rights",
+         unverified});
   if (!lost.empty())
     evidence.waits.push_back(
         {name_of(advice::lost_files), "files with changes of lost blocks", lost.size()});

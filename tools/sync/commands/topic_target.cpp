@@ -1,6 +1,7 @@
 #include "tools/sync/commands/topic_target.hpp"
 
 #include "tools/sync/chain_reports.hpp"
+#include "tools/sync/feed.hpp"
 #include "tools/sync/targets/topics/publisher.hpp"
 
 #include <iostream>
@@ -19,6 +20,22 @@ result<publishing::cursors> examine_topics(const settings& file, chain_view& cha
   }
   TALLYMESH_TRY(auto brokers, kafka::cluster::open(*file.kafka));
   return publishing::read_cursors(file, chain.self, brokers);
+}
+
+/// R6.7: the height of a topic does not show that it has lost blocks (K10), or rows for other
+/// rights (K9). Counts such topics.
+result<std::uint64_t> count_unverified_topics(const publishing::cursors& stored,
+                                              chain_view& chain) {
+  TALLYMESH_TRY(const auto recovery, unseen_recovery(chain.self, stored.recoveries));
+  std::uint64_t count = 0;
+  for (const auto& [topic, cursor] : stored.topics) {
+    if (cursor.event_id.empty()) continue; // without a snapshot, its lag is unknown anyway
+    TALLYMESH_TRY(const auto contract, chain.contract_of(cursor.table));
+    if ((recovery && !recovery->lossless && cursor.height > recovery->kept_height)
+        || cursor.visibility != schema_of(contract, cursor.table, chain.self).visibility)
+      ++count;
+  }
+  return count;
 }
 
 std::vector<std::string> topics_of(const settings& file) {
@@ -81,6 +98,14 @@ outcome show_topics_status(const settings& file, chain_view chain, health_eviden
   auto stored = examine_topics(file, chain);
   if (!stored && process.head)
     process = {process_state::failing, stored.error().context, process.head};
+  if (stored && process.head && process.state == process_state::stopped) {
+    TALLYMESH_TRY(const auto unverified, count_unverified_topics(*stored, chain));
+    if (unverified > 0)
+      evidence.waits.push_back(
+          {"unverified",
+           "topics for which `tally sync run` has not yet examined a recovery or new rights",
+           unverified});
+  }
   std::optional<std::uint64_t> lowest_height; // none without all snapshots
   if (stored) lowest_height = UINT64_MAX;
   json::array topics;
