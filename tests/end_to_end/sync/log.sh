@@ -51,6 +51,19 @@ the_log_needs_only_a_slot_and_publications() {
   db_gives 'select count(*) from pg_replication_slots union all select count(*) from pg_publication' 0 0
 }
 
+scenario a_removal_without_the_state_does_not_end_the_copy postgresql
+a_removal_without_the_state_does_not_end_the_copy() {
+  db "$log_items"
+  expect 0 "$tally" sync adopt --db "$(postgresql_target)" --contract app --as erp
+  change_contract propose app.lua
+  once
+  rm sync.state* # as on a clone
+  on 0 remove
+  out_has 'can be a clone' 'tally copy end hq/'
+  expect 0 "$tally" list erasure.copies -o json
+  out_satisfies '[.rows[].row.state] == ["active"]'
+}
+
 scenario the_triggers_are_removed_before_the_log_is_read postgresql
 the_triggers_are_removed_before_the_log_is_read() {
   db "$log_items; insert into items values (1, 'a', 1, 7)"

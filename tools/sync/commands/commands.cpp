@@ -989,6 +989,24 @@ result<void> check_log_is_sent(const settings& file) {
           + "; see `tally sync status " + file.path + "`, or use --force");
 }
 
+/// The instance of a log follows from the settings. So without the file of the state, a clone
+/// or a standby cannot be told from the original that has lost this file, and we must not end a
+/// copy that has run. Returns a note if the register can have one, and otherwise an empty text.
+std::string note_on_unproven_copy(client::connection& node, const std::string& instance) {
+  std::string name;
+  const auto listed = node.each_row("erasure.copies", {}, [&](const client::row& copy) {
+    if (text_at(copy.fields, "instance") == instance
+        && text_at(copy.fields, "state") == "active")
+      name = text_at(copy.fields, "party") + "/" + text_at(copy.fields, "name");
+    return name.empty();
+  });
+  if (listed && name.empty()) return {};
+  return "without the file of the state, this can be a clone or a standby, so the chain was "
+         "not told. If the original is gone, erasures wait for it until an administrator runs: "
+         "tally copy end "
+         + (name.empty() ? "NAME" : name);
+}
+
 /// Whether this copy still has rows of the chain after its mirrors are dropped. If it has none,
 /// certificates of erasures no longer name it. The file alone does not show what remains:
 /// tables that it had earlier keep their rows, and a mirror without our mark is not dropped.
@@ -1021,9 +1039,11 @@ outcome remove(const settings& file, const remove_options& options, const invoca
   TALLYMESH_TRY(auto state, local.state());
   // The slot can have outlived the file of the state. Its name follows from the instance, which
   // can be derived again for a log.
+  std::string note;
   if (file.reads_log() && !state.is_set_up()) {
     TALLYMESH_TRY(const auto self, node ? node->whoami() : node.error());
     state.instance = new_instance(file, self);
+    note = note_on_unproven_copy(*node, state.instance);
   }
   TALLYMESH_TRY(const auto catalog,
                 file.kafka ? catalog_snapshot() : survey_catalog(file, local, state));
@@ -1053,10 +1073,9 @@ outcome remove(const settings& file, const remove_options& options, const invoca
   // "-wal" and "-shm" are files of SQLite, and "-tally" is the file of the process lock.
   for (const auto* suffix : {"", "-wal", "-shm", "-tally"})
     if (file.has_state_file()) std::filesystem::remove(file.state_path() += suffix, absent);
-  std::string note;
-  if (is_original)
+  if (is_original && note.empty())
     note = report_removal(file, std::move(*node), state.instance, left);
-  else if (state.is_set_up() && !state.is_copy
+  else if (!is_original && state.is_set_up() && !state.is_copy
            && advice_of(is_original.error()) != advice::database_is_copy)
     note = "unless this database is a clone of another one, erasures wait for it until an "
            "administrator runs `tally copy end`, because the chain was not told: "
