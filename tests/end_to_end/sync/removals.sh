@@ -659,6 +659,8 @@ each_direction_is_decided_alone() {
   db 'delete from items where id > 13'
   once 1
   out_satisfies '.paused == 7 and .paused_from_chain == 6'
+  on 2 retry --row trade.items --from chain --yes
+  err_has 'the side of --deletes'
   on 0 retry --deletes --from local --yes
   once 1
   out_satisfies '.paused == 0 and .paused_from_chain == 6'

@@ -450,6 +450,8 @@ result<selection> selection_of(const decision_options& options) {
                     .local_deletes = options.deletes,
                     .chain_deletes = options.deletes};
   if (options.side.empty()) return entries;
+  if (!options.deletes)
+    return make_error(errc::bad_config, "--from names the side of --deletes; use both");
   TALLYMESH_TRY(const auto source, choice_in<side>("--from", options.side));
   // `--from` keeps only the deletes of that side.
   (source == side::chain ? entries.local_deletes : entries.chain_deletes) = false;
