@@ -36,8 +36,8 @@ a_removal_without_the_node_says_that_the_copy_stays_registered() {
   init 0 --mirror trade.items
   once
   down
-  on 0 remove --mirrors --yes
-  out_has 'tally copy end'
+  on 0 remove --mirrors --yes -o json
+  out_satisfies '.notes | any(test("tally copy end"))'
   up
 }
 

@@ -1083,7 +1083,10 @@ outcome remove(const settings& file, const remove_options& options, const invoca
            "administrator runs `tally copy end`, because the chain was not told: "
            + is_original.error().context;
   if (!args.json() && !note.empty()) std::cout << printable(note) << '\n';
-  if (args.json()) print_json(json::object{{"steps", done}});
+  if (args.json())
+    print_json(json::object{
+        {"steps", done},
+        {"notes", note.empty() ? json::array() : json::array(1, json::value(note))}});
   return exit_code::ok;
 }
 

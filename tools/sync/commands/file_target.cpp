@@ -243,10 +243,14 @@ outcome remove_files(const settings& file, bool is_confirmed, const invocation& 
   auto node = connect_gateway(file);
   const auto note =
       node ? report_removal(file, std::move(*node), instance_of_export(file), remains::nothing)
-           : "";
+           : "erasures wait for this copy until an administrator runs `tally copy end`, "
+             "because the chain was not told: "
+                 + node.error().context;
   if (!args.json() && !note.empty()) std::cout << printable(note) << '\n';
   if (args.json())
-    print_json(json::object{{"files", written.size()}});
+    print_json(json::object{
+        {"files", written.size()},
+        {"notes", note.empty() ? json::array() : json::array(1, json::value(note))}});
   else
     std::cout << "deleted " << printable(summary) << '\n';
   return exit_code::ok;

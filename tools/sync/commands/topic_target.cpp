@@ -160,7 +160,9 @@ outcome remove_topics(const settings& file, const invocation& args) {
   auto topics = topics_of(file);
   topics.push_back(publishing::cursor_topic(file));
   if (args.json())
-    print_json(json::object{{"topics", json_list(topics)}});
+    print_json(json::object{
+        {"topics", json_list(topics)},
+        {"notes", note.empty() ? json::array() : json::array(1, json::value(note))}});
   else
     print_lines("no erasure reaches these topics any more; delete them in Kafka:", topics);
   if (!args.json() && !note.empty()) std::cout << printable(note) << '\n';
