@@ -261,6 +261,15 @@ a_later_version_can_bring_the_first_encrypted_field() {
   change_contract propose app-2.lua
 }
 
+scenario a_later_version_can_bring_the_first_table_with_an_owner sqlite
+a_later_version_can_bring_the_first_table_with_an_owner() {
+  share_with_partner 'create table people (id int primary key)'
+  db 'create table notes (node varchar(20) not null, id int not null, primary key (node, id))'
+  on 0 draft --owner node
+  file_has app-2.lua 'store = owners("node")' 'local function owners'
+  change_contract propose app-2.lua
+}
+
 scenario a_widened_column_keeps_its_attributes mariadb
 a_widened_column_keeps_its_attributes() {
   share_with_partner "create table pages (id int primary key, title varchar(3) collate utf8mb4_bin comment 'shown')"

@@ -218,6 +218,9 @@ const std::string writers_start = "\nlocal writers = ",
                   last_keys_start = "\nlocal last_keys = { -- of the former writer, for `tally "
                                     "sync take-over`";
 
+const std::string owners_start =
+    "local function owners(field) -- who writes a row, by the value of this field";
+
 std::string key_holders_line(const std::string& nodes) {
   return "local key_holders = " + nodes + " -- only these nodes can decrypt\n";
 }
@@ -335,8 +338,7 @@ std::string contract_text(const std::string& name, const std::vector<table_draft
                  others, [](const auto& node) { return lua_string(node) + ", "; }, "")
              + "party_in(field" + lua_owners(rights.owners, are_numbers) + ") }\nend";
     };
-    text += "local function owners(field) -- who writes a row, by the value of this field"
-            + with_owner(rights.unlimited)
+    text += owners_start + with_owner(rights.unlimited)
             + (owners_erase ? owning_erasers_start + with_owner(erasers) : "") + "\n";
   }
   text += '\n';
@@ -384,12 +386,17 @@ result<std::string> next_version_text(std::string source, const contracts::contr
   }
   const bool lacks_key_holders = source.find(", key_holders)", start) != source.npos
                                  && head.find("key_holders") == head.npos;
+  const bool lacks_owners = source.find("store = owners(", start) != source.npos
+                            && head.find("function owners") == head.npos
+                            && head.find("owners =") == head.npos;
   source.replace(at, version.size(), "version = " + std::to_string(present.version + 1) + ",");
-  if (!lacks_key_holders) return source;
   // If a person has removed what we need here, `draft` asks them to correct the text.
-  const auto holders = key_holders_in(head);
-  if (const auto end = head.rfind("\nreturn {"); end != head.npos && !holders.empty())
+  const auto end = head.rfind("\nreturn {");
+  if (end == head.npos) return source;
+  if (const auto holders = key_holders_in(head); lacks_key_holders && !holders.empty())
     source.insert(end, "\n" + key_holders_line(holders));
+  if (lacks_owners)
+    source.insert(end, "\n" + owners_start + "\n  return { party_in(field) }\nend\n");
   return source;
 }
 
