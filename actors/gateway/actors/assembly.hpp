@@ -32,7 +32,7 @@ struct gateway_settings {
 
   // Called by the actor `gateway`.
   std::function<result<void>()> before_listening = [] { return result<void>(); };
-  /// Also after the certificate was reloaded, and once a day.
+  /// When it has begun to listen, after the certificate was reloaded, and once a day.
   std::function<void(const http_front&)> while_listening = [](const http_front&) {};
   /// Optional. A worker calls it once an hour, and the actor when it stops.
   std::function<void()> save_state{};

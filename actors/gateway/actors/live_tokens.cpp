@@ -19,7 +19,7 @@ result<void> live_tokens::load() {
 
 result<void> live_tokens::refresh() {
   struct stat now {};
-  ::stat(file_.c_str(), &now); // if it fails, `load` says why
+  ::stat(file_.c_str(), &now); // if it fails, token_list::load below says why
   const std::lock_guard guard(lock_);
   const bool has_changed = !seen_ || !same_file(now, *seen_);
   if (!has_changed && (!retry_at_ || std::chrono::steady_clock::now() < *retry_at_)) return {};

@@ -25,7 +25,7 @@ public:
       : history(std::move(history_file)), file_(std::move(file)),
         on_void_tokens_(std::move(on_void_tokens)) {}
 
-  /// Like `refresh`, but reports an error again.
+  /// Like `refresh`, but reads the file even if it has not changed, and so repeats an error.
   result<void> load();
   /// Reads the file if it has changed. If it cannot be read, the former tokens stay valid, and
   /// the error is returned once. Errors: those of token_list::load.

@@ -123,9 +123,10 @@ public:
   /// The status is never `refused`: that is an error here.
   void submit_one(const requester& author, contracts::checked_operation operation,
                   wait_options wait, const callback<operation_status>& done);
-  /// Adds to the refusal of an operation that its id has been executed, if so. A contract can
-  /// change between two attempts, and the client would then have it executed again under a new
-  /// id.
+  /// If `sent` is refused although an operation with its id has been executed, this adds a
+  /// warning to the refusal. That happens if the contract changes between two attempts. Without
+  /// the warning, the client would correct the operation, and have it executed again under a
+  /// new id.
   void warn_if_executed(const principal& author, contracts::checked_operation& sent) const;
   /// `wait_for::accepted` does not wait. Errors: not_found, overloaded, unavailable.
   void find_operation(const requester& reader, const account_id& author, const operation_id& id,
@@ -135,15 +136,15 @@ public:
 
   /// Whether a query can run now. If not, use `await_tables`. Errors: unavailable ("stale").
   result<bool> is_fresh(const freshness& required) const;
-  /// Check the reader's account again afterwards (S35.7). Errors: unavailable ("no_quorum",
-  /// "behind").
+  /// Waits until the tables are as fresh as required. The caller must check the reader's
+  /// account again afterwards (S35.7). Errors: unavailable ("no_quorum", "behind").
   void await_tables(const freshness& required, const callback<void>& done);
   /// For the functions of queries/queries.hpp.
   query_context query_as(const requester& reader) const {
     return {node, reader, limits.page_bytes};
   }
-  /// A stream or a waiting read can last longer than its token. Without a token, `certificate`
-  /// counts. Errors: unauthenticated.
+  /// Returns the account as it is now, because a stream or a waiting read can last longer than
+  /// its token. Without a token, `certificate` counts. Errors: unauthenticated.
   result<principal> reauthenticate(const std::string& token,
                                    const std::string& certificate = {}) const;
 
@@ -153,8 +154,8 @@ public:
   /// Any thread.
   void next_events(std::shared_ptr<event_subscription> subscription,
                    callback<event_batch> done);
-  /// Waits until the page is news, but at most until `deadline`. It fails if `token` has ended
-  /// by then.
+  /// Reads a page of deliveries. Unless inbox_page::is_news is set, it waits for further ones,
+  /// but at most until `deadline`. It fails if `token` ends during this wait.
   void poll_inbox(const requester& subscriber, const std::string& token,
                   const inbox_query& query, std::chrono::steady_clock::time_point deadline,
                   callback<inbox_page> done);

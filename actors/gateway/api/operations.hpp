@@ -31,7 +31,7 @@ struct operation_status {
   std::optional<tallymesh::receipt> receipt{}; ///< if finalized
   std::size_t events_left_out = 0;             ///< of the receipt, to limit the result's size
 
-  /// It has a receipt, or another attempt would be refused, too.
+  /// True if it has a receipt, or is refused for a reason that waiting does not remove.
   bool has_result() const {
     return receipt
            || (state == operation_state::refused && refusal.code != errc::overloaded

@@ -69,13 +69,13 @@ struct waiting_client {
   std::optional<digest> identity(std::size_t index) const {
     return requests[index] ? std::optional(requests[index]->identity.content) : std::nullopt;
   }
-  /// Takes the receipt, and notes in `result.repeated` if it is not that of this attempt.
+  /// Takes the receipt. If it is not that of this attempt, adds `index` to `result.repeated`.
   void keep(std::size_t index, const receipt& executed, std::size_t max_event_bytes);
   /// Calls `found` for each open operation whose receipt the ledger has. An id that this node
   /// has generated cannot have one before it is submitted, so those are looked up only with
   /// `all`. If an operation was executed but the archive fails to give its receipt, it is
   /// refused, unless the client is waiting already. Errors: too_large, and see
-  /// storage::would_wait.
+  /// storage::would_wait; for a lookup also those of the ledger.
   tallymesh::result<void>
   find_executed(const storage::ledger& ledger, bool all,
                 const std::function<void(std::size_t, const receipt&)>& found);

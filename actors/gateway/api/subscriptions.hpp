@@ -1,6 +1,7 @@
-// Keeps subscribers of events and deliveries waiting until a block concerns them, and reads
-// until the tables are fresh enough. They read the ledger themselves, so a slow one needs no
-// more memory than a fast one. The state of the actor `subscriptions`; one thread.
+// Keeps subscribers of events and deliveries waiting until a block concerns them. It also keeps
+// queries waiting until the tables are fresh enough. Subscribers read the ledger themselves, so
+// a slow one needs no more memory than a fast one. The state of the actor `subscriptions`; one
+// thread.
 //
 // A subscriber enters with the height of the first block that it has not read. That block can
 // be stored between its read and its arrival here. On an idle mesh nothing would then wake it

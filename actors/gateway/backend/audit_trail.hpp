@@ -36,8 +36,9 @@ public:
   void add_decryption(const contracts::table& table, const std::string& field, bytes_view key);
   /// An action has returned something, which can be rows of any of its tables.
   void add_action_result();
-  /// Logs at once which tables and actions these operations name. Their receipts tell something
-  /// about the stored rows, and an erasure can take their arguments off the chain.
+  /// Adds to the log's sums which tables and actions these operations name, without waiting for
+  /// `commit`. The chain alone is not record enough: their receipts tell something about the
+  /// stored rows, and an erasure can take their arguments off the chain.
   void log_operations(std::span<const contracts::checked_operation> operations);
   void set_result(const api::comparison_result& compared);
   void fail(const error& failure);
@@ -72,7 +73,7 @@ struct requester : contracts::principal {
       : contracts::principal(std::move(account)), trail(std::move(request_trail)),
         gets_masked_values(masks) {}
 
-  /// The same request, with the rights that the account has now.
+  /// The same request, with the rights of `account`.
   requester with_rights(contracts::principal account) const {
     return {std::move(account), trail, gets_masked_values};
   }

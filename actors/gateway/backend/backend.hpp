@@ -88,7 +88,7 @@ struct backend {
                                     configs::renewed_by)>
       renew_token;
   /// Deletes the tokens and passwords that are older than their party's last move. They are
-  /// void before, so this can come late. It writes files.
+  /// refused even before that, so this call can come late. It writes files.
   std::function<result<void>()> forget_moved_parties = [] { return result<void>(); };
   node::token_use_source token_uses = [] { return std::vector<node::token_use>(); };
   /// Whether the chain has all tokens that the tokens file lists as void for this account.

@@ -27,8 +27,8 @@ public:
   static constexpr std::size_t max_with_hosted = 1024;
   /// Beyond this, an old ad hoc comparison is forgotten.
   static constexpr std::ptrdiff_t max_ad_hoc_of_party = 64, max_ad_hoc = 4096;
-  /// Both are longer than a month, so that a monthly comparison stays. Between the two, a
-  /// recorded one is reported as too old.
+  /// Both are longer than a month, so that a monthly comparison stays. After `valid_for`, an ad
+  /// hoc one is forgotten. A recorded one is then reported as too old, until `lifetime` ends.
   static constexpr std::chrono::days valid_for{35}, lifetime{40};
 
   /// Without a file, they are only in memory. A file that cannot be read is logged as an

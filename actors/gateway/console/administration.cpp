@@ -19,7 +19,7 @@ std::string name_in(const value_map& arguments) {
   return name ? name->to_text() : "";
 }
 
-/// Whether a session may grant this permission. Granting any other needs a bearer token.
+/// Whether a session may grant this permission. If not, granting it needs a bearer token.
 bool may_be_granted(contracts::permission kind) {
   using contracts::permission;
   return kind == permission::metrics || kind == permission::read || kind == permission::decrypt

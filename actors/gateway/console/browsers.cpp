@@ -77,7 +77,8 @@ result<void> require_token_logins(const sessions& store) {
                "other_login_method"};
 }
 
-/// Whether this is a transaction that stores rows, and links them to a discrepancy.
+/// Whether this is a transaction that ends with a link to a discrepancy, and otherwise only
+/// stores rows, answers and links.
 bool is_linked_correction(const operation& sent) {
   const auto steps = steps_of(sent);
   const auto is_part = [](const operation_step& step) {
@@ -140,8 +141,8 @@ std::optional<screened> screen_browser(const backend& node, sessions& store,
   const auto use_without_route = reads ? session_use::allowed : session_use::refused;
   const auto use = access ? access->sessions : use_without_route;
   const bool logs_in = use == session_use::starts;
-  // A browser never adds a bearer token by itself, and these routes ignore cookies. So such
-  // requests need no defence against other sites.
+  // A request with a bearer token needs no defence against other sites, because a browser never
+  // adds one by itself. Nor does a request to a route for programs, which ignores cookies.
   if (!wants_file && !logs_in && (!token.empty() || (access && is_for_programs(*access))))
     return std::nullopt;
   if (head.host.empty() && !logs_in) return std::nullopt; // every browser names the host
@@ -193,8 +194,8 @@ result<void> check_session_operation(const operation& sent, bool has_recent_logi
       "settlement.withdraw"};
 
   if (is_linked_correction(sent)) return {};
-  // A session may call the actions that a contract declares, unless that is built in. An empty
-  // contract means a transaction. Unknown contracts and actions were refused before.
+  // A session may call the actions that a contract declares, unless the contract is built in.
+  // A transaction has an empty `contract`. Unknown contracts and actions were refused before.
   if (!sent.contract.empty() && contracts::find_builtin(sent.contract) == nullptr
       && !is_native_action(sent.action))
     return {};

@@ -75,8 +75,9 @@ result<response> start_password_session(sessions& store, const call& handled,
                                         const principal& account) {
   const auto password = store.passwords.find(account.full_name());
   if (!password || password->moved_height != account.moved_height) return login::wrong_login();
-  // The session that has invited this account may have been stolen, and the thief may have set
-  // the password. So such a password is never good enough for an administrator.
+  // A session that has invited this account may have been stolen, and the thief may have set
+  // the password. So a password from the invitation of a session never logs in an
+  // administrator.
   if (password->invited_by_session && account.is_admin)
     return error{errc::forbidden,
                  "this password is from before the account became an administrator; an "

@@ -44,7 +44,8 @@ struct login_basis {
     const auto needed = rank_of(account);
     return needed == limit || needed == rank::user || limit == rank::administrator;
   }
-  /// False if the account was disabled or promoted since, or its party has moved.
+  /// False if the account was disabled since, or has got a rank for which this login is not
+  /// good enough, or if its party has moved.
   bool holds_for(const contracts::principal& account) const {
     return account.barred.empty() && account.times_disabled == times_disabled
            && account.moved_height == moved_height && is_within(account, highest);
@@ -96,7 +97,7 @@ inline error login_too_old() {
 struct sessions {
   static constexpr std::chrono::seconds link_lifetime{3600};
   /// For this long after its login, a session can anonymise rows, and the session of an
-  /// administrator can invite accounts.
+  /// administrator can invite accounts and reset their logins.
   static constexpr std::chrono::minutes recent_login{10};
   static constexpr std::size_t max_waiting_logins = 64, max_login_bytes = 8192;
 

@@ -90,7 +90,8 @@ result<share_page> plan_sharing(const query_context& context, const share_query&
     const auto key = own_key(node, data_key);
     auto arguments =
         key ? encryption::sharing(*key, first.scope_on(node.chain), {&to, 1}) : std::nullopt;
-    // We cannot repeat this key, and have no reason to report it as missing.
+    // This node lacks the key, but another one claims to have given it to the reader. So we do
+    // not report it as missing.
     if (!arguments && is_held) continue;
     page.keys.push_back(
         {first.table + "." + first.field,

@@ -55,8 +55,8 @@ void event_source::executed(std::shared_ptr<const execution> block) {
     const std::lock_guard lock(mutex_);
     if (read_until_ < std::chrono::steady_clock::now()) return cache_.clear();
   }
-  // This block comes from the executor, so only the erasures of the block itself will be
-  // applied.
+  // This block was not read from the ledger, so no later erasure is applied to it. `keep`
+  // applies those that the block itself orders.
   keep(std::move(block), 0);
 }
 

@@ -278,9 +278,9 @@ private:
       return false;
     }
     parts_->open.busy(this, account_);
-    // Beyond the limit, the request was admitted only because each account is guaranteed a few.
-    // Many accounts could occupy all connections in this way. So this connection counts as
-    // idle, and can be closed for a new one.
+    // If the limit is exceeded, the request was admitted only because each account is
+    // guaranteed a few. Many accounts could occupy all connections in this way. So this
+    // connection counts as idle, and can be closed for a new one.
     if (parts_->in_flight.is_exceeded()) parts_->open.idle(this);
     return true;
   }
@@ -289,7 +289,8 @@ private:
     parse();
   }
 
-  /// Answers a request that may not be completely read. If it is not, the connection is closed.
+  /// Answers a request whose body may still be arriving. Unless the whole request has been
+  /// read, the connection is closed afterwards.
   void refuse(response response) {
     handle_ = nullptr; // it can hold the slot for a page or a scan
     if (parser_->failed() || !parser_->is_done()) response.close = unread_ = true;

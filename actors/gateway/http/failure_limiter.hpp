@@ -1,6 +1,7 @@
-// Limits requests without a valid token, for each address. Valid tokens are never refused, even
-// from the same address: tokens are too long to be guessed, so this only saves work. One
-// thread.
+// Limits failures for each address. The dispatcher counts requests without a valid token. That
+// only saves work, because tokens are too long to be guessed, so a valid bearer token is never
+// refused. The console counts failed logins, and then refuses all logins from that address for
+// a moment. One thread.
 #pragma once
 
 #include "messages/base/token_bucket.hpp"

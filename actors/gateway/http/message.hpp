@@ -55,7 +55,7 @@ using answer_function = std::function<void(response)>;
 /// The decision on a request, made from its head: refused, or handled once its body is there.
 struct screened {
   std::optional<response> refused;
-  std::string account; ///< that the token belongs to; empty if the path needs no token
+  std::string account; ///< the sender's principal::share_name; empty if the path needs no token
   /// Not 0: the token may be in the body. Up to this many bytes of it are read, then the
   /// request is screened again.
   std::size_t unknown_body_bytes = 0;

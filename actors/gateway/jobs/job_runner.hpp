@@ -29,15 +29,16 @@ namespace tallymesh::gateway {
 /// Hosted parties leave the node's own accounts half of the jobs and of the input, and one of
 /// the running jobs.
 struct job_settings {
-  std::filesystem::path program{};   ///< `tally`
+  std::filesystem::path program{};   ///< `tally-job`
   std::filesystem::path directory{}; ///< belongs to the runner, which empties it
   /// Including those that are being uploaded or wait.
   std::size_t max_jobs = 32, max_jobs_per_account = 4;
-  std::size_t max_running = 3; ///< and one for each account
-  std::size_t max_file_bytes = max_job_file_bytes, max_input_bytes = 1 << 30; ///< one; all
+  std::size_t max_running = 3; ///< an account runs only one at a time
+  /// The limit of one file, and that of the input of all jobs together.
+  std::size_t max_file_bytes = max_job_file_bytes, max_input_bytes = 1 << 30;
   std::size_t max_output_bytes = 128 << 20;
   std::uintmax_t min_free_disk_bytes = 512 << 20;
-  /// For the upload, and again for a turn.
+  /// How long the upload may take. A job can then wait as long again for its turn.
   std::chrono::milliseconds max_wait = std::chrono::minutes(5);
 };
 

@@ -5,8 +5,8 @@ namespace tallymesh::gateway {
 namespace {
 
 /// Describes for the audit log how the request selects rows, such as "key = ?; at = ?". Values
-/// can be personal data and must stay out of the log. So we also list only query keys that the
-/// route declares: a client could put a value into the name of any other key.
+/// can be personal data and must stay out of the log. For the same reason, we list only query
+/// keys that the route declares: a client could put a value into the name of any other key.
 std::string selection_of(const route& found, const url_parameters& parameters) {
   constexpr std::string_view selecting[] = {"account", "at",     "author",   "dry_run", "field",
                                             "q",       "record", "since_ms", "key"};

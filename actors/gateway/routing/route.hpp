@@ -163,7 +163,8 @@ struct access_rule {
     node_admins,
     node_auditors,
   };
-  /// What a session of the console may do. Tokens, links and webhooks would outlast it.
+  /// What a session of the console may do. Routes that create tokens, login links or webhooks
+  /// refuse sessions, because these would outlast the session.
   enum class session_use : std::uint8_t { refused, allowed, needs_proof, starts };
 
   constexpr access_rule(audience allowed, session_use use = session_use::allowed)
@@ -184,7 +185,8 @@ struct access_rule {
   bool takes_certificates = false; ///< for systems that cannot send a bearer token
   bool is_diagnostic = false;      ///< also works while the node bootstraps
   bool is_read = false; ///< its handler runs when the tables are as fresh as the query asks
-  /// What an account needs for any contract. Handlers check the tables and operations.
+  /// The account needs this permission for at least one contract. Handlers check the tables and
+  /// operations.
   std::optional<contracts::permission> needs = contracts::permission::read;
 };
 

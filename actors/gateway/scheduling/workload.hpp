@@ -13,7 +13,7 @@ enum class workload : std::uint8_t {
   bulk,    ///< a long submission or its results; gzip of long bodies
   page,    ///< a list or a part of a stream, of limited length
   scan,    ///< a whole table, or code of a contract: seconds
-  archive, ///< what has needed a bucket on a worker above, which never waits for one
+  archive, ///< a repeated request that needs a bucket; the workers above never wait for one
   lookup,  ///< waiting for a name server
   login,   ///< hashing a password, or waiting for an OpenID provider; open to strangers
 };

@@ -80,7 +80,7 @@ void webhooks::advance(const entry_ptr& hook) {
   if (hook->is_sending || !hook->stored.disabled.empty() || clock::now() < hook->pause_until)
     return;
   if (node_.is_bootstrapping()) return pause(hook, std::chrono::seconds(1));
-  // Since the events were read, the account may have lost rights, or rows may be erased.
+  // Since the events were read, the account may have lost rights, or rows may have been erased.
   const bool is_ready = hook->next < hook->ready.size() && hook->rules == node_.rules()
                         && !has_erased_since(hook->erased_through);
   if (is_ready) return send(hook);
@@ -245,8 +245,9 @@ void webhooks::disable(entry& hook, const std::string& reason) {
       hook.stored.id, reason, hook.stored.id);
 }
 
-/// Why the webhook has lost its right to events. Empty as long as its account could add it
-/// again with the same token.
+/// Why the webhook has lost its right to events. Empty as long as its account is an enabled
+/// administrator, its party has not moved, and its token is valid. Scopes do not count here:
+/// each read leaves out what the account may not see.
 std::string webhooks::why_revoked(const webhook& hook) const {
   const auto owner = principal_named(node_.rules()->mesh(), node_.name, hook.account);
   if (!owner.barred.empty()) return owner.barred;

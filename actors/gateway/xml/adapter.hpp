@@ -1,5 +1,5 @@
 // XML messages of other systems, at the paths that [[xml]] in node.toml names. configs/xml
-// applies the mapping. Runs on a worker.
+// applies the mapping. `take_message` runs on a worker; `refuse` on any thread.
 #pragma once
 
 #include "actors/gateway/routing/route.hpp"
