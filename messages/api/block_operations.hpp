@@ -10,7 +10,8 @@ struct block_operation_page {
   struct entry {
     std::uint64_t position = 0; ///< In the block, from 0
     std::string id, author;
-    /// contract.action, if the account may know it and this node still has the batch
+    /// contract.action, if the account may know it and this node still has the batch. Left out
+    /// after the request has read 8 MiB of batches
     std::optional<std::string> call;
     std::string result; ///< As in its receipt
     bool ok = false;

@@ -122,7 +122,7 @@ struct tried_line {
   std::string id;
   one_of<"tried"> status;
   /// returned: the row was deleted or erased before; unknown: the row was not tried, because
-  /// the account may not read all that the result depends on
+  /// the account may not read all that the result depends on, or because the store has `add`
   one_of<"new", "changed", "unchanged", "returned", "unknown"> effect;
 };
 BOOST_DESCRIBE_STRUCT(tried_line, (), (id, status, effect))

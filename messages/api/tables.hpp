@@ -187,8 +187,8 @@ struct search_result {
   };
 
   /// Up to 50: whole keys, then up to 5 of each table that have q in the first field of an
-  /// index, then up to 5 whose key begins with q. Accounts that read a table as authors find
-  /// only whole keys
+  /// index, then a few of each table whose key begins with q. Accounts that read a table as
+  /// authors find only whole keys
   std::vector<found_row> rows;
   std::vector<found_operation> operations;
   std::vector<std::uint64_t> blocks;

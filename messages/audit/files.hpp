@@ -22,7 +22,7 @@ bool is_file_name(std::string_view name);
 
 /// Oldest first; none if there is no such directory. Errors: storage.
 result<std::vector<api::audit_file>> list_files(const std::filesystem::path& directory);
-/// Fewer bytes at the end of the file. Errors: not_found, storage.
+/// Returns fewer bytes if the file ends before. Errors: not_found, storage.
 result<std::string> read_span(const std::filesystem::path& directory, std::string_view name,
                               std::uint64_t start, std::size_t max_bytes = max_span_bytes);
 /// Removes the first line from `text`. Nothing if it has no end yet.
@@ -37,7 +37,8 @@ struct filter {
   std::int64_t since_ms = 0, until_ms = INT64_MAX; ///< the second one is excluded
   std::optional<std::string> party{};              ///< of the account
 };
-/// Reads up to 64 MiB. `before`: `next` of the previous page. Errors: malformed, storage.
+/// A page ends after about 64 MiB have been read. `before`: `next` of the previous page.
+/// Errors: malformed; storage; not_found, if a file is removed during the search.
 result<api::audit_page> search(const std::filesystem::path& directory, const filter& criteria,
                                const std::optional<std::string>& before, std::size_t limit);
 

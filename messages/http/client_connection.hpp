@@ -1,6 +1,7 @@
-// The client's side of an HTTP/1.1 connection, where libcurl does not fit: webhooks share an
-// io_context and check each address, and jobs must not load it. Logins use it too. One step at
-// a time; its owner must live until the step has ended. Runs on the thread of its io_context.
+// The client's side of an HTTP/1.1 connection, for callers that cannot use libcurl: webhooks
+// share an io_context and check each address, and jobs must not load that library. Logins use
+// this class too. It takes one step (`connect` or `exchange`) at a time, and must live until
+// the step has ended. Runs on the thread of its io_context.
 #pragma once
 
 #include "messages/base/file_descriptor.hpp"
@@ -14,7 +15,7 @@ namespace tallymesh::http {
 struct client_request {
   std::string method, target;
   std::vector<std::pair<std::string, std::string>> headers;
-  std::string body;
+  std::string body; ///< must be empty unless the method is POST
   /// If set, the time for the response's body, from the arrival of its head.
   std::optional<std::chrono::milliseconds> body_timeout{};
 };

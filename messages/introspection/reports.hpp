@@ -450,7 +450,7 @@ struct history_report {
   };
 
   std::int64_t stuck_at = 0; ///< this node lacks it, and no voter sends it
-  /// So few voters hold these blocks that a fault which the mesh bears could lose them.
+  /// So few voters hold these blocks that a fault which consensus tolerates could lose them.
   std::int64_t scarce_first = 0, scarce_last = 0, copies = 0;
   std::vector<last_copy> last_copies;
 };

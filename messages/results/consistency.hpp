@@ -1,5 +1,5 @@
-// What a node says about a table as it was after one block. Several nodes that sign the same
-// are a certificate of consistency. Value types; any thread.
+// What a node says about a table as it was after one block. The signatures of several nodes
+// on the same statement form a certificate of consistency. Value types; any thread.
 #pragma once
 
 #include "messages/protocol/signed_item.hpp"

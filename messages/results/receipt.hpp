@@ -191,7 +191,7 @@ struct change {
   change_place created;
   std::optional<digest> before_erased, after_erased; ///< row_digest of an erased row
   migration_ptr migration = {};                      ///< null for other changes
-  retirement retires = retirement::none; ///< it can lack `before`, if the row was deleted
+  retirement retires = retirement::none;             ///< a deleted row retires without `before`
 
   std::shared_ptr<const counterpart> rekey = {}; ///< null for other changes
 

@@ -1,4 +1,4 @@
-// The node's inbox, and deliveries by recipient and by row, from the indexes in
+// A party's inbox, and deliveries by recipient and by row, from the indexes in
 // distribution.lua.
 #include "actors/gateway/queries/queries.hpp"
 #include "contracts/builtin/distribution.hpp"
@@ -22,7 +22,8 @@ using contracts::distribution::max_at_once;
 
 /// The numbers of the indexes of distribution.deliveries, in the order of their declaration.
 constexpr std::uint8_t by_row = 0, by_state = 1, by_lateness = 2;
-/// Open or late deliveries that one query counts. The nodes share them equally.
+/// One query counts up to this many open deliveries, and as many that were taken late. Each
+/// party gets an equal share of this limit.
 constexpr std::size_t max_counted = 8000;
 
 result<storage::index_page> scan_deliveries(const query_context& context,
@@ -33,7 +34,7 @@ result<storage::index_page> scan_deliveries(const query_context& context,
       limit);
 }
 
-/// A field of a node's inbox.
+/// A field of the inbox of the party `node`, which can also be a hosted one.
 result<std::int64_t> inbox_number(const query_context& context, const std::string& node,
                                   std::string_view field) {
   const auto& inboxes = *context.rules->find_table(contracts::distribution::inboxes_table);

@@ -21,7 +21,7 @@ namespace {
 constexpr std::uint64_t dry_run_gas = 20 * contracts::default_operation_gas;
 
 struct store_subject {
-  const contracts::table* table = nullptr; ///< null if the operation is no store
+  const contracts::table* table = nullptr; ///< null unless it stores one row, without `add`
   std::optional<value_map> row;
 };
 
@@ -29,7 +29,9 @@ store_subject subject_of(const query_context& context, const operation& tried) {
   const auto* contract = context.rules->find_contract(tried.contract);
   if (tried.action != "store" || !contract || is_row_set(tried)) return {};
   const map_view arguments(tried.arguments);
-  if (arguments.has("add")) return {}; // its rights are checked only for the fields of `row`
+  // The result of an addition depends on the stored values of the fields in `add`. But our
+  // callers check the right to read only for the fields of `row`.
+  if (arguments.has("add")) return {};
   store_subject subject{contract->find_table(arguments.value_of("table").to_text()),
                         std::move(*arguments.value_of("row").as<value_map>())};
   if (subject.table) contracts::rename_fields(subject.table->aliases, *subject.row);

@@ -160,8 +160,8 @@ struct change_page {
 };
 struct history_options {
   bool with_calls = false;
-  /// At a rekey, it goes on with the row under its earlier key. False: with the earlier rows of
-  /// this key.
+  /// Where the history continues if the row got its key by a rekey. True: with the same row
+  /// under its earlier key. False: with the rows that had this key before.
   bool follows_row = true;
 };
 /// Errors: not_found.
@@ -188,7 +188,7 @@ struct operation_trace {
 /// Errors: not_found; conflict, if it has no author and several other accounts have used the
 /// id.
 result<receipt> receipt_named(const query_context& context, const operation_name& name);
-/// Says how to find an old operation.
+/// The error not_found, with a hint on how to find an old operation.
 error no_such_operation(const std::string& account, const operation_id& id);
 /// Finds the operation as receipt_named does.
 result<operation_trace> trace_operation(const query_context& context,
@@ -211,8 +211,9 @@ result<std::string> prove_operation(const query_context& context, const operatio
 /// not_found; malformed, if they are not in one block.
 result<std::string> prove_own_operations(const query_context& context,
                                          std::span<const operation_id> ids);
-/// Shows only the last change of the row; a retirement is none. Errors: not_found; forbidden,
-/// if a field is hidden.
+/// Shows only the last change of the row. For a retired row, that is the change before its
+/// retirement. Errors: not_found; forbidden, if a field is hidden; unavailable, if a new
+/// version of the contract has not rewritten the row yet.
 result<std::string> prove_row(const query_context& context, const row_name& name);
 
 // --- whole_tables.cpp
@@ -326,7 +327,8 @@ struct search_hits {
   std::optional<block_height> block;
   std::vector<std::string> accounts, tables;
 };
-/// Keys and their beginnings, ids, heights and names. Never scans a table. Errors: malformed.
+/// Looks for the text in keys and their beginnings, indexed values, ids, heights and names.
+/// Never scans a table. Errors: malformed.
 result<search_hits> search(const query_context& context, const std::string& text);
 
 // --- dry_run.cpp

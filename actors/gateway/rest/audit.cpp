@@ -29,7 +29,8 @@ result<void> check_unanswered(const query_context& context, const audit::filter&
   // Only an account that may read the row may learn whether it exists.
   if (!contracts::visible_rows(context.rights, *table).has_key(key)) return {};
   const auto stored = context.node.ledger.tables.row(table->full_name, key);
-  if (stored && stored->last.height == 0) return no_such_row(*table); // it has never existed
+  // A key without a last change was never used, or its row has retired.
+  if (stored && stored->last.height == 0) return no_such_row(*table);
   return {};
 }
 

@@ -271,8 +271,8 @@ result<response> get_metrics(const call& handled) {
       out.sample("http_requests_total", std::to_string(count),
                  "code=\"" + std::to_string(i) + "\"");
   write_latency(out, handled.api.load);
-  // The metrics of a hosted party's accounts are shown only to that party, and it sees those of
-  // no other party's accounts.
+  // The webhooks, comparisons and synchronisations of a hosted party are shown only to that
+  // party, and it sees those of no other party.
   const auto& caller = handled.caller;
   const auto visible = [&](auto all) {
     std::erase_if(all, [&](const auto& each) {

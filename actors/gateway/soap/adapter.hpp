@@ -7,7 +7,7 @@
 
 namespace tallymesh::gateway::soap {
 
-/// For the body of a client whose token is not in the header.
+/// The limit in bytes for a body that must be read to find the client's token.
 inline constexpr std::size_t max_body_without_token = 64 * 1024;
 
 /// The token where only SOAP clients put it: the password of HTTP Basic authentication, or of a

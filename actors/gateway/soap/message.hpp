@@ -14,7 +14,7 @@ namespace tallymesh::gateway::soap {
 inline constexpr std::string_view envelope_1_1 = "http://schemas.xmlsoap.org/soap/envelope/";
 inline constexpr std::string_view envelope_1_2 = "http://www.w3.org/2003/05/soap-envelope";
 
-/// For each table, before its name.
+/// The operations on a table are named by one of these prefixes and the name of the table.
 inline constexpr std::string_view store_prefix = "Store_", delete_prefix = "Delete_",
                                   get_prefix = "Get_", list_prefix = "List_";
 

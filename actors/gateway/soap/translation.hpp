@@ -26,7 +26,8 @@ inline bool is_freshness_element(const contracts::table& table, std::string_view
   return std::ranges::count(freshness_elements, name) > 0 && table.find_field(name) == nullptr;
 }
 
-/// A row has one for each value that the account cannot decrypt. No field has this name.
+/// The name of the element that a row has for each value that the account cannot decrypt. It
+/// differs from the names of all fields.
 inline std::string encrypted_element(const contracts::table& table) {
   std::string name = "encrypted";
   while (table.find_field(name) != nullptr)

@@ -35,7 +35,8 @@ public:
       if (name == digest) return table;
     return nullptr;
   }
-  /// Replaces the oldest ones. A longer table is not kept.
+  /// Drops the oldest tables to stay within `max_rows` and `max_tables`. A table that exceeds
+  /// `max_rows` by itself is not kept.
   void keep(const digest& digest, std::shared_ptr<const hashed_table> table) {
     constexpr std::size_t max_rows = 2'000'000; // 32 MB
     if (table->rows.size() > max_rows) return;
