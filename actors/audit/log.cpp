@@ -244,7 +244,7 @@ void log::sync() {
   const auto file = file_;
   const bool was_dirty = std::exchange(is_dirty_, false);
   if (!was_dirty || !file) return;
-  lock.unlock(); // readers do not wait for this
+  lock.unlock(); // so that `write`, and with it a request, need not wait for the sync
   if (::fdatasync(file->get()) == 0) return;
   set_problem(file_error("sync a file in", directory).context);
   // After a failed sync, it is unknown what the disk has of this file. So we begin a new one.

@@ -46,13 +46,14 @@ public:
 
   /// Writes the sums. If that fails, they stay in memory.
   void flush();
-  /// The same before an auditor reads, unless it has used its quota in this way.
+  /// Flushes before the auditor `account` reads the log. Each call costs some of its quota, and
+  /// does nothing if the quota is used up.
   void flush_for(const std::string& account);
   /// Makes what is written survive a loss of power.
   void sync();
   /// Removes the files whose entries are older than `keep_days` at this time.
   void remove_expired(std::int64_t now_ms) const;
-  /// Why the last write has failed; empty if it has not. Never waits for the disk.
+  /// Why the last write, or a sync after it, has failed; else empty. Never waits for the disk.
   std::string problem() const;
 
 private:

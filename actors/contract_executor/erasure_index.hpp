@@ -39,11 +39,11 @@ void remove_erased_index_entries(storage::ledger_commit& commit,
 
 /// Operations that name this row, and have not changed it.
 std::array<bytes, 2> subjects_of_row(std::string_view table, bytes_view key);
-/// The second of these, for operations that name several rows.
+/// The second of these. It is used for sets, transactions, changes of a key and attachments.
 bytes hashed_row_subject(std::string_view table, bytes_view key);
 /// Operations that named a row which this table could not have then.
 bytes subject_of_table(std::string_view table);
-/// Copies of an operation that were skipped.
+/// Copies of an operation that have not run in their place: they were skipped or deferred.
 bytes subject_of_operation(const account_id& author, const operation_id& id);
 /// Blocks with an erased refusal: any, or one from this batch. These entries have lane 0, and
 /// the height as their `seq`.

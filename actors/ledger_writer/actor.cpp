@@ -14,7 +14,8 @@ constexpr std::chrono::milliseconds head_delay{500};
 using store_head_atom = caf::atom_constant<caf::atom("store_head")>;
 /// How many entries one turn of `merge_runs` merges. It delays the next block by about 20 ms.
 constexpr std::size_t merge_turn_entries = 4'000;
-/// Runs save writes only if they can grow. So they are drained when none was added for so long.
+/// Sorted runs save writes only if many entries gather in them before they are merged into the
+/// tree. So the writer begins to empty them only when no block has added a run for this long.
 constexpr std::chrono::seconds drain_delay{1};
 using merge_atom = caf::atom_constant<caf::atom("merge")>;
 

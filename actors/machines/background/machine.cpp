@@ -162,7 +162,8 @@ void machine::end_pass() {
   // The pause for this pass, plus what was left of earlier pauses when it began.
   paid_at_ms_ = now_ms_ + std::max(cheap_pass_ms, pause_factor * (took_ms - cheap_pass_ms))
                 + std::clamp<std::int64_t>(paid_at_ms_ - began_ms, 0, deadline_ms_);
-  // Any writer can cause a pass by a refused operation (S33.8), so those get no credit.
+  // A pass that no confirmation waits for gets no credit, because any writer can cause one by
+  // an operation that is refused (S33.8).
   idle_pass_at_ms_ = std::max(paid_at_ms_, now_ms_ + pause_factor * took_ms);
   cleared_through_ = pass_->covers;
   pass_.reset();

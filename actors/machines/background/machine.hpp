@@ -29,7 +29,7 @@ enum class store : std::uint8_t { votes, ledger, batches };
 // --- Events
 
 /// What the stores say now. Only this event starts a round or a rewrite, so the owner must send
-/// it after every other event.
+/// it after each event of another kind.
 struct stores_read {
   std::int64_t now_ms = 0;         ///< monotonic
   block_height erased_through = 0; ///< see erasure_store

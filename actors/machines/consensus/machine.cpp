@@ -243,7 +243,8 @@ void machine::on(const received& event) {
   std::visit([&](const auto& message) { read(event.sender, message); }, event.message);
 }
 
-/// S26.2: handles a message that does not count in this epoch. Views are numbered in each
+/// S26.2: handles a message that does not count in this epoch. The next epoch uses the views of
+/// flush blocks again (S23.2). Views can therefore be compared only if they are of the same
 /// epoch, so those of a status have no meaning here. Heights continue, and we note the
 /// sender's, to know whom to ask for blocks.
 void machine::read_other_epoch(const received& event) {
@@ -1362,7 +1363,8 @@ bool machine::in_window(view_number view) const { // S4.3
   return view > finalized_view_ && view <= frontier_ + 4u * settings_.nodes.size;
 }
 
-/// The certified block with the highest view below this one. Up to the frontier, all views
+/// The notarized or finalized block with the highest view before `below`. If `below` is the
+/// frontier, the next proposal can have this block as its parent, because all views
 /// between are nullified (S5).
 machine::parent_choice machine::highest_notarized(view_number below) const {
   for (auto at = views_.rbegin(); at != views_.rend() && at->first > finalized_view_; ++at)

@@ -544,7 +544,7 @@ private:
   std::uint32_t position_ = 0;
   receipt_set seen_;
   std::vector<contracts::transaction::expected_answers>
-      expected_answers_; ///< by the last operation
+      expected_answers_; ///< that the last operation has asked for, by node
 };
 
 executed_block machine::execute(const sealed_block& block,

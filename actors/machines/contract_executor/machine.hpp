@@ -1,6 +1,6 @@
 // Executes the operations of a final block, with the same result on every node. Pure: it reads
-// the tables through `tables` and writes to their overlay. Owned by the executor actor. It does
-// not change, so any thread that owns the tables can call `execute`.
+// the tables through `tables` and writes to their overlay. Owned by the executor actor. The
+// machine itself never changes, so any thread can call `execute` with tables of its own.
 //
 // The nodes agree only on the order of operations, and each computes the result by itself. If a
 // result depended on anything else, such as the clock, a cache, or how much the node has stored

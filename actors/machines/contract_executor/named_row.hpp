@@ -12,7 +12,7 @@ struct named_row {
   std::optional<bytes> key; ///< none if there is no such table, or the key is invalid in it
   std::size_t step = 0;     ///< in a set, from 1
 };
-/// The rows whose values it carries: to store them, to expect them, or to attach them.
+/// The rows whose values `operation` carries, in order to store, expect or attach them.
 std::vector<named_row> rows_named_by(const operation& operation,
                                      const contracts::contract_set& rules);
 

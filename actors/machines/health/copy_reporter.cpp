@@ -13,7 +13,8 @@ namespace {
 /// How long a difference must last before it is reported. A restart of a database makes its
 /// process fail and load for some seconds, and nobody has to know that.
 constexpr std::int64_t settle_ms = 2000, restart_settle_ms = 10'000;
-/// The node stops vouching when the chain has had a wrong cause for this long.
+/// The node stops vouching when a new report has been due for this long and is still not on the
+/// chain. That also applies if only counts or times differ.
 constexpr std::int64_t max_wrong_ms = 20'000;
 /// An operation can be refused for good, for example while its party moves to another host.
 constexpr std::int64_t give_up_ms = 300'000;
@@ -22,7 +23,7 @@ constexpr std::int64_t give_up_ms = 300'000;
 constexpr std::int64_t first_report_ms = 20'000;
 
 /// A party earns one table of a report each second, which is about 15 MB a day. The largest
-/// report fits ten times into its budget.
+/// report fits almost ten times into its budget.
 constexpr std::int64_t table_cost = 1000, report_cost = 5 * table_cost;
 constexpr std::int64_t max_budget = 10 * copy_reports::max_tables * table_cost;
 

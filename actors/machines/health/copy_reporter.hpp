@@ -8,8 +8,7 @@
 //
 // When the node observes something else than the chain has, it first waits briefly, so that a
 // restart adds no block. Then it submits an operation, which stays the same until the stored
-// report changes. If the stored report has a wrong cause and does not change in time, the node
-// stops vouching.
+// report changes. If that does not happen in time, the node stops vouching.
 //
 // The node pays for these operations, but the parties cause them. So each party has a budget.
 // When that is used up, a copy that changes is reported as flapping, which is never mistaken
@@ -73,7 +72,8 @@ private:
 
   std::string node_;
   std::map<copy_reports::copy_id, tracked_copy> copies_;
-  /// Any account can cause comparisons, so these must not use the budget of synchronisations.
+  /// By party and source. Any account can cause comparisons, so these must not use the budget
+  /// of synchronisations.
   std::map<std::pair<std::string, copy_reports::source>, budget> budgets_;
 };
 

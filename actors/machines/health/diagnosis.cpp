@@ -35,7 +35,7 @@ int rank_of(weight severity) {
   return severity == weight::harms ? 1 : 2;
 }
 
-/// Causes with the same advice share a finding.
+/// The code of the finding for a copy that is not in sync. Several causes share one code.
 std::string_view code_of(const introspection::copy_report& copy) {
   const auto& cause = copy.cause;
   if (copy.is_comparison)
@@ -337,7 +337,8 @@ private:
       const bool core = actor.family == "core actors";
       const auto severity = core ? weight::stops : weight::harms;
       const auto busy = actor.in_handler_us, oldest = actor.oldest_us;
-      // A lower bound if not all waiting messages have a time stamp.
+      // `at_least` says that `for_ms` is only a lower bound, because not all waiting messages
+      // have a time stamp.
       const finding::parameter_list mailbox = {{"actor", name},
                                                {"messages", actor.waiting},
                                                {"at_least", actor.oldest_at_least},

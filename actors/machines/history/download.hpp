@@ -38,10 +38,11 @@ public:
 
   /// `witnesses`: so many peers must lack some content before it counts as erased.
   void set_sources(const std::set<node_index>& peers, std::size_t witnesses);
-  /// S41.5: all other voters, also those that are down. Without them, only witnesses count.
+  /// S41.5: all other voters, also those that are down. If they are not set, an item that
+  /// lacks content is finished only by enough witnesses.
   void set_voters(std::set<node_index> others) { voters_ = std::move(others); }
-  /// Fetches `first` and the following numbers up to `count` items, `window` at a time. What it
-  /// knows of the peers stays.
+  /// Fetches `first` and the following numbers up to `count` items, `window` at a time. The
+  /// pauses and measured times of the peers are kept.
   void begin(history_item first, std::uint64_t count = 1, std::size_t window = 1);
   bool is_done() const { return left_ == 0; }
   /// Some parts of the next item have arrived.
@@ -88,7 +89,8 @@ private:
   std::set<node_index> unable_;  ///< have answered that they cannot send the next item
 };
 
-/// The part of `encoded` that a peer has asked for; an empty one stands for none.
+/// The part of `encoded` that a peer has asked for. An empty `encoded` tells the peer that this
+/// node cannot send the item.
 fetched_history part_of(const fetch_history& asked, bytes_view encoded);
 
 } // namespace tallymesh::history

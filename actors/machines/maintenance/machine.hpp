@@ -33,9 +33,9 @@ struct pending_operation {
   std::int64_t not_before_ms = 0; ///< since 1970
 };
 
-/// There is another attempt, with another id, only if the previous one was refused for a
-/// temporary reason. The number of attempts is not limited, but each pause is twice as long as
-/// the last one.
+/// The id of one attempt, counted from 0. There is another attempt only if the previous one was
+/// refused for a temporary reason. The number of attempts is not limited, but each pause is
+/// twice as long as the last one, up to `max_rest_ms`.
 operation_id id_of(const digest& chain, node_index self, const pending_operation& pending,
                    std::uint32_t attempt);
 
@@ -44,11 +44,11 @@ struct settings {
   node_index self = 0;
   std::string account;             ///< the author
   std::int64_t valid_ms = 600'000; ///< for each operation
-  std::int64_t retry_ms = 2'000;   ///< after a refusal by the mempool
+  std::int64_t retry_ms = 2'000;   ///< after a refusal by the mempool; also the first pause
   std::int64_t patience_ms =
       30'000; ///< an operation that is not final after this time is submitted again
   std::int64_t max_rest_ms = 300'000; ///< between two attempts
-  std::size_t at_once = 256;          ///< operations that are submitted and not final
+  std::size_t at_once = 256;          ///< operations under way, also those that pause
 };
 
 /// Returns the receipt of an operation of this node, if it was executed.
@@ -64,8 +64,9 @@ public:
   /// The mempool's answer to operations that `take` returned.
   void answered(const std::vector<operation_id>& ids,
                 const std::vector<mempool::admission>& verdicts, std::int64_t now_ms);
-  /// Takes a stored block. True if it has refused an operation of this node. Then the tasks
-  /// must run again, because no table has changed that would cause it.
+  /// Takes a stored block. True if the block has refused an operation that was under way. The
+  /// owner must then run the tasks again. Usually a changed table starts them, but a refusal
+  /// changes none.
   bool executed(const execution& block);
   /// Replaces `executed` for blocks that the maintenance actor did not get. All tasks must run
   /// again.

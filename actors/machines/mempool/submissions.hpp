@@ -30,7 +30,8 @@ namespace tallymesh::mempool {
 struct operations_submitted {
   std::uint64_t ticket = 0; ///< returned in `admitted`
   std::vector<operation> operations;
-  /// After a temporary refusal, all later ones are refused as `overloaded`.
+  /// If one operation is refused for a temporary reason, all later operations of this request
+  /// are refused as `overloaded`, so that none passes it.
   bool is_ordered = false;
 };
 /// The answer to `operations_submitted`. It follows when all accepted operations are in stored
