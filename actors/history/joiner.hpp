@@ -19,7 +19,7 @@
 
 namespace tallymesh::history {
 
-/// With the handovers of this ledger.
+/// The keys of all epochs that are known from genesis and from the handovers in this ledger.
 epoch_keys keys_of(const node::context& context, const storage::ledger& ledger);
 /// f+1 of the newest voters that the node knows.
 std::size_t witnesses_of(const node::context& context);

@@ -22,7 +22,8 @@ public:
   restorer(const node::context& context, download& blocks)
       : context_(context), download_(blocks) {}
 
-  /// Up to about one segment. 0: it stops.
+  /// Fetches the missing blocks from `first` on, up to about one segment. If `first` is 0, it
+  /// stops fetching.
   void fetch_from(block_height first, std::int64_t now_ms);
   /// S41.6: fetches what the block after these needs, and tells the archiver.
   void give_up(height_range heights, std::int64_t now_ms);

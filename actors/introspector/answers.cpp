@@ -524,7 +524,8 @@ result<bool> find_deferred(const node::context& context, const operation_id& id,
       read_bytes += batch->body.size();
       const auto& operations = batch->content.operations;
       const auto found = std::ranges::find(operations, id, &operation::id);
-      // If the batch lacks the id, the index is beyond its operations, and no such one waits.
+      // If the batch lacks the id, we get the index behind its last operation, for which
+      // `contains` is false.
       if (!waiting.contains(found - operations.begin())) continue;
       out.where = "deferred";
       return true;

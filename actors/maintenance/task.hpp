@@ -1,6 +1,7 @@
-// A task of the maintenance actor determines which operations the node itself must
-// submit, from the content of some tables. To add one, write a function that returns it, and
-// add that to `tasks_of`. Tasks run on the maintenance actor's thread, so they may take long.
+// A task of the maintenance actor determines which operations the node itself must submit, from
+// the content of some tables. To add one, write a function that returns it, and add that to
+// `tasks_of`. All tasks share the maintenance actor's thread. So they may wait for the disk,
+// but should do long work in parts.
 #pragma once
 
 #include "actors/machines/background/machine.hpp"

@@ -374,8 +374,9 @@ void hub::limit_unauthenticated(const std::string& new_address) {
 }
 
 /// Called during the TLS handshake with the other side's key. If that is the key of a peer or
-/// an operator, the connection gets its session. The lower index dials, so a connection from a
-/// peer with a higher index is only a probe (twins.cpp).
+/// an operator, the connection gets its session. The other side has only shown its certificate
+/// so far, and proves that it has the private key later in the handshake. The lower index
+/// dials, so a connection from a peer with a higher index is only a probe (twins.cpp).
 bool hub::admit(connection& connection, const public_key& key) {
   if (connection.dialed) return connection.dialed->identity.link_key == key;
   for (const auto& [index, peer] : peers_)

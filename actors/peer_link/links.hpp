@@ -22,8 +22,8 @@ struct peer_identity {
   public_key link_key;
   bool is_retired = false; ///< probably switched off: dialed rarely, and without warnings
 };
-/// As a message to peer links: replaces all peers. Links to the others end, and so do those
-/// with another key.
+/// As a message to peer links: replaces all peers. A link ends if its peer is not in the list,
+/// or has another key there.
 using peer_list = std::shared_ptr<const std::vector<peer_identity>>;
 
 /// An operator, whose frames go only to the introspector.

@@ -61,7 +61,7 @@ public:
   /// Decrypts received bytes and appends the result to `plain`. After an error, there may still
   /// be output to send: the alert with the reason. Errors: forbidden (no key, or not admitted),
   /// malformed, unsupported (another version of TLS), too_large (handshake), unavailable
-  /// (refused or closed by the other side).
+  /// (refused or closed by the other side), overloaded (no memory).
   result<void> receive(bytes_view wire, bytes& plain);
 
   /// Encrypts. Only after `established()`.
@@ -77,7 +77,8 @@ public:
   /// The other side's key, once admitted.
   const std::optional<public_key>& peer() const { return peer_; }
 
-  /// That of the other side's certificate, from the call of `admission` on. Not verified.
+  /// The delegation in the other side's certificate. It is set before `admission` is called,
+  /// and is not verified.
   const std::optional<delegation>& peer_delegation() const { return delegation_; }
 
   /// Used by OpenSSL's verification callback.

@@ -22,7 +22,8 @@ result<void> require_bootstrap(const configs::node_config& config);
 result<void> begin_bootstrap(context& node);
 /// Call it when peers confirm the node's height. Does nothing while rows remain to be erased:
 /// the node may have confirmed their erasure before it lost its data. The first call sets
-/// `caught_up_height`. Later orders do not count, because they may never stop coming.
+/// `caught_up_height`. It does not wait for erasures that are ordered above this height,
+/// because new ones may never stop coming.
 result<void> try_end_bootstrap(context& node, std::optional<block_height>& caught_up_height);
 
 } // namespace tallymesh::node

@@ -1,6 +1,7 @@
 // What the actors of a node share: settings, keys, stores and status. Created before the actors
-// start, and outlives them. The stores can be used from any thread; each has one actor that
-// writes.
+// start, and outlives them. The stores can be used from any thread. Only the ledger writer
+// appends blocks, but the background work also writes to the stores, when it erases, archives
+// or fetches.
 #pragma once
 
 #include "actors/machines/consensus/machine.hpp"
@@ -62,7 +63,8 @@ public:
     std::string clock; ///< what is wrong with this node's clock; empty if nothing
   };
   view current() const;
-  /// S37.4: the newest since the start, also of an earlier epoch; null if there was none.
+  /// S37.4: the newest signed head of the log since the start, even if it is of an earlier
+  /// epoch. Null if there was none.
   proofs::head_ptr signed_head() const;
 
   // For each read of a client, so they take no lock.
@@ -87,7 +89,7 @@ private:
 /// thread.
 class contract_registry {
 public:
-  /// Called by the executor when it starts.
+  /// Called by `open_context`, and by the executor each time it starts.
   void begin(contracts::contract_set_ptr now);
   /// Called by the executor: another set is in force from this height on, which is not stored
   /// yet.
@@ -138,7 +140,7 @@ struct context {
   const std::shared_ptr<tallymesh::audit::log> audit;
   const instant started;
 
-  // State that several actors need while it changes, and who writes it.
+  // State that several actors need while it changes, and who mainly writes it.
   vote_keys keys;               ///< maintenance actor, consensus and ledger writer
   operators admitted;           ///< supervisor
   status_registry registry{};   ///< core actors and switchboard
@@ -158,7 +160,7 @@ struct context {
   archive_requests archive_queue{};                ///< core actors
   usage_registry usage{};                          ///< ledger writer
   std::atomic<bool> is_bootstrapping = false;      ///< consensus; see bootstrap.hpp
-  /// peer links
+  /// peer links; the maintenance actor sets whether this node vouches for its reports
   const std::shared_ptr<peer_link::link_registry> links =
       std::make_shared<peer_link::link_registry>();
 

@@ -11,7 +11,8 @@ using contracts::node_role;
 
 static constexpr std::uint32_t retired_link_epochs = 8; // S28.3
 
-/// S30.1: a node that votes again has outlived its statement, which can contain erased data.
+/// S30.1: removes the files that `tally node recover prepare` has written. A node that votes
+/// again no longer needs them, and its statement can contain erased data.
 static result<void> forget_statement(const context& node) {
   std::error_code failed;
   for (const auto& file : {node.keys.intact_file(), node.keys.prepared_key_file()})

@@ -7,8 +7,9 @@
 
 namespace tallymesh::node {
 
-/// Adds a key if the file has none for this link key: whoever stole the old link key has the
-/// old secrets, too. Errors: forbidden, malformed, storage, and those of configs::read_bounded.
+/// Adds a key unless the newest one in the file was created with this link key, because whoever
+/// stole the old link key has the old secrets, too. Errors: forbidden, malformed, storage, and
+/// those of configs::read_bounded.
 result<contracts::encryption::keyring> open_keyring(const std::filesystem::path& file,
                                                     const public_key& link_key);
 

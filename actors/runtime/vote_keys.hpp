@@ -22,7 +22,8 @@ public:
   result<signing_key> offer(std::uint32_t epoch);
   result<void> add(std::uint32_t epoch, const signing_key& key);
   /// Destroys all keys that were made for this epoch or earlier ones, except `named`. Returns
-  /// that one, if it is here.
+  /// that one, if it is here. With `named`, it also has the errors of signing_key::load, except
+  /// malformed.
   result<std::optional<signing_key>> keep_only(const std::optional<public_key>& named,
                                                std::uint32_t epoch);
   /// S16: votes are lost.
@@ -50,8 +51,8 @@ struct opened_votes {
 /// S16.2: opens the vote log, and finds out whether votes are lost. The log counts the starts
 /// of the node, and so does a file outside the data directory. A log with a lower count is an
 /// old copy. It is replaced by an empty one, like a missing or damaged log, and the keys are
-/// destroyed. Only a node that has never run gets `first`, the key of genesis. Errors: those of
-/// vote_log, except not_found and damaged.
+/// destroyed. Only a node that has never run gets `first`, the key of genesis. Errors:
+/// bad_config, storage, and those of vote_log except not_found and damaged.
 result<opened_votes> open_votes(const configs::node_config& config, std::uint32_t epoch,
                                 const std::optional<signing_key>& first, bool has_blocks);
 

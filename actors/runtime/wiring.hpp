@@ -32,8 +32,8 @@ struct wiring {
 };
 using wiring_ptr = std::shared_ptr<const wiring>;
 
-/// (wired_atom, wiring_ptr): sent to all actors when some have been started. Core actors begin
-/// to work with the first one.
+/// (wired_atom, wiring_ptr): sent to all actors except peer links, whenever some have been
+/// started. Core actors begin to work with the first one.
 using wired_atom = caf::atom_constant<caf::atom("wired")>;
 /// From an actor to itself, queued behind the waiting messages: carry out the effects of all.
 using flush_atom = caf::atom_constant<caf::atom("flush")>;
@@ -55,8 +55,9 @@ using stored_atom = caf::atom_constant<caf::atom("stored")>;
 /// From consensus to the ledger writer: the status registry has a new head of the log.
 using head_atom = caf::atom_constant<caf::atom("head")>;
 
-/// S24: (epoch_atom) goes from the ledger writer to consensus, and from there to the mempool.
-/// So the new mempool never gets a request of the old consensus.
+/// S24: (epoch_atom) goes from the ledger writer to executor, consensus and maintenance actor.
+/// The mempool gets it from consensus, so the new mempool never gets a request of the old
+/// consensus. Consensus also sends it to the maintenance actor when it gives up the vote key.
 using epoch_atom = caf::atom_constant<caf::atom("epoch")>;
 /// To the supervisor: (members_atom): nodes, their keys or their addresses may have changed.
 using members_atom = caf::atom_constant<caf::atom("members")>;
@@ -103,8 +104,9 @@ inline std::string exception_text(const std::exception_ptr& raised) {
   }
 }
 
-/// Every child of the supervisor calls this first: unknown messages are ignored, and an
-/// exception ends the actor with a reason that the supervisor can log.
+/// The actors of a node call this first, except peer links, which set their own handlers.
+/// Unknown messages are then ignored, and an exception ends the actor with a reason that the
+/// supervisor can log.
 template <class Self>
 void prepare(Self* self) {
   // `top -H` and `tally bench` show processor time by the names of threads.

@@ -17,7 +17,7 @@ namespace reconciliation = contracts::reconciliation;
 
 /// How much is hashed in one read transaction, and how many of these run between two rests.
 constexpr std::size_t part_bytes = 128 * 1024, parts_per_turn = 32;
-constexpr std::size_t max_unsigned_orders = 4; ///< of one node, in one search
+constexpr std::size_t max_unsigned_orders = 4; ///< of one quota, in one search
 
 constexpr std::int64_t max_hashing_ms = 250; ///< of a turn, which can wait for the archive
 constexpr std::int64_t postponed_order_ms = 10'000;

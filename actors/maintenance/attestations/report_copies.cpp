@@ -159,7 +159,8 @@ private:
     if (!table.receives || !sync.applied_height
         || *sync.applied_height >= context_.registry.height())
       return {};
-    // A block whose time cannot be read is in the archive, and so is old.
+    // The lag begins with the first block that the process has not applied. If its time cannot
+    // be read, it counts as old.
     const auto missing_ms = context_.ledger->blocks.time_of(*sync.applied_height + 1);
     if (missing_ms && sync.reported_wall_ms - *missing_ms <= sync.max_lag_ms) return {};
     result<block_height> changed = block_height{0};

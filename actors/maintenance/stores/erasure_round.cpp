@@ -105,9 +105,10 @@ public:
 private:
   result<execution_order> execution_order_of(block_height height) const {
     execution_order order_in_block;
-    // If the node lacks the block before this one, we get the cut of the last block that it
-    // lacks, which can be later. But of the batches of such blocks it can have only deferred
-    // ones, and `runs_after` checks those.
+    // A node that has joined can lack the block before this one. `cut_after` then returns the
+    // cut at the end of the blocks that it lacks, so `is_before` can accept an operation that
+    // ran after the erasure. But from these blocks, the node has only the batches with deferred
+    // operations, and `runs_after` checks those.
     TALLYMESH_TRY(order_in_block.cut_before, ledger_.catalogue.cut_after(height - 1));
     TALLYMESH_TRY(const bool is_lacking, ledger_.catalogue.lacks(height));
     if (is_lacking) return order_in_block;

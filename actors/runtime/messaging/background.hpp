@@ -1,6 +1,6 @@
 // The messages of the background work. The maintenance actor has its machine; the archiver and
-// the actor `history` carry out some effects. One for an actor that is down is dropped, and
-// sent again after the next wiring. Any thread.
+// the actor `history` carry out some effects. A message for an actor that is down is dropped,
+// and sent again after the next wiring. Any thread.
 #pragma once
 
 #include "actors/machines/background/machine.hpp"

@@ -1,5 +1,6 @@
 // The links that this node and its peers have measured, the releases that the peers run, and
-// which nodes vouch for their reports on copies. Peer links write it, and the gateway reads it.
+// which nodes vouch for their reports on copies. Peer links write it, except that the
+// maintenance actor sets whether this node vouches. The gateway and the introspector read it.
 // It is only shown: no decision of a node depends on it. Any thread.
 #pragma once
 

@@ -27,7 +27,8 @@ static std::string in_words(std::int64_t ms) {
   constexpr unit units[] = {
       {86'400'000, " days"}, {3'600'000, " h"}, {60'000, " min"}, {1000, " s"}};
   for (const auto& each : units)
-    // A unit is used only from two of it on, so that 90 s is not rounded to "2 min".
+    // We take the largest unit that fits at least twice, so that 90 s is not rounded to "2
+    // min".
     if (ms >= 2 * each.ms) return std::to_string((ms + each.ms / 2) / each.ms) + each.name;
   return std::to_string(ms) + " ms";
 }

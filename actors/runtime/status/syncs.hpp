@@ -1,6 +1,6 @@
 // What the processes of `tally sync` have last reported to this node, and what its
-// administrators ask them to do. The gateway writes it, and reads it like the introspector. It
-// is only in memory. Any thread.
+// administrators ask them to do. The gateway writes and reads it, and the maintenance actor
+// removes values from it after an erasure. It is only in memory. Any thread.
 //
 // The node cannot call such a process. So a decision waits here, and the process gets it in the
 // answer to its next report. A later report has the outcome. A decision names the version of
@@ -138,7 +138,9 @@ public:
     const std::lock_guard guard(lock_);
     all_.erase({account, name});
   }
-  /// After an erasure. A process that runs reports again what is still true.
+  /// Called after an erasure in this table. Removes the table's rows from all entries, and all
+  /// problems, because these can quote values. A process that runs reports again what is still
+  /// true.
   void forget_values(const std::string& table) {
     const std::lock_guard guard(lock_);
     for (auto& [key, sync] : all_) {

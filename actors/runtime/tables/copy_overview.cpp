@@ -13,8 +13,9 @@ namespace copy_reports = contracts::copy_reports;
 using contracts::text_in;
 using copy_reports::cause;
 
-/// Of one party. It can register many copies with many tables, and must neither make the
-/// response too large for everybody, nor crowd out the tables of others.
+/// How many tables are listed for one party. A party can register many copies with many tables,
+/// and must neither make the response too large for everybody, nor crowd out the tables of
+/// others.
 constexpr std::size_t max_listed_tables = 4000;
 
 cause cause_of(const api::copy_condition& condition) {
@@ -76,7 +77,8 @@ public:
 private:
   enum class access { nothing, state, counts };
 
-  /// It could have any table of the contracts for which it is registered.
+  /// Makes up a report for a registered copy that has none. We do not know its tables, so we
+  /// assume all tables of the contracts for which it is registered.
   copy_reports::report unreported(const copy_reports::copy_id& id,
                                   const std::string& contract_names) const {
     copy_reports::report assumed{.id = id};

@@ -29,7 +29,7 @@ public:
   key_directory(const storage::ledger& ledger, const contracts::contract_set& rules)
       : ledger_(ledger), rules_(rules) {}
 
-  /// Those of the node that serves the party.
+  /// The keys that the party's node, or its host, has published.
   result<const published_keys*> published_by(node_index party);
   /// All parties that the contract names for a scope, also those that have left.
   std::vector<node_index> named_readers(const contracts::table& table,
