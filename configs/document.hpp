@@ -23,7 +23,7 @@ struct toml_value;
 using toml_array = std::vector<toml_value>;
 struct toml_entry;
 using toml_table = std::vector<toml_entry>;
-/// A type that configs do not use: "float", "date", ...
+/// A value of a type that configs do not use. `type` names it for errors, such as "a float".
 struct toml_other {
   std::string_view type;
 };
@@ -54,7 +54,7 @@ result<std::string> read_file(const std::filesystem::path& file);
 /// mode; a new file can be read only by its owner. Errors: storage.
 result<void> replace_file(const std::filesystem::path& file, std::string_view text);
 
-/// Errors: bad_config, with file and line.
+/// Errors: too_large; bad_config, with the file and, if it is known, the line.
 result<toml_table> parse_toml(std::string_view text, const std::string& file);
 
 /// The entry of `known` most similar to `word`, for "did you mean"; empty if none is similar.

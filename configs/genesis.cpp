@@ -123,7 +123,7 @@ void read_nodes(const section& root, genesis& out) {
     out.nodes.push_back(std::move(node));
   }
   if (root.state().failure) return;
-  // Two or three nodes tolerate no more faults than a single one; that takes four.
+  // A mesh needs four nodes to tolerate one fault. Two or three would be no safer than one.
   if (out.nodes.empty() || out.nodes.size() == 2 || out.nodes.size() == 3)
     root.fail("node", "there are " + std::to_string(out.nodes.size())
                           + " nodes, expected 1 (for development) or 4 to "

@@ -55,7 +55,7 @@ struct genesis_party {
 enum class account_role : std::uint8_t { user, admin };
 constexpr bool known(account_role x) { return x <= account_role::admin; }
 
-/// An account with which the mesh starts. The contract `mesh` has those of today.
+/// An account with which the mesh starts. The current accounts are rows of the contract `mesh`.
 struct genesis_account {
   std::string name;
   std::string node;

@@ -208,7 +208,7 @@ void read_identity(section& root, node_config& out, const file_source& read) {
   const auto self = out.mesh.index_of(out.node);
   if (root.has("number")) {
     out.has_genesis_keys = false;
-    // A node of genesis keeps its number. Any other node has a higher one than these.
+    // A node of genesis keeps its number. Later nodes are numbered after those of genesis.
     root.number("number", out.self, self ? *self : out.mesh.nodes.size(),
                 self ? *self : limits::max_members - 1);
     if (!self) return;
@@ -254,7 +254,8 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   read_identity(root, out, read);
   if (state.failure) return std::move(*state.failure);
   read_link(link, out.link);
-  // A node that has joined later has no address in genesis, which would be the default.
+  // The default of `listen` is the node's address in genesis. A node that has joined later has
+  // none there, so it must set the key.
   if (out.self >= out.mesh.nodes.size())
     link.address("listen", out.link.listen, presence::required);
   read_gateway(gateway, out.gateway);
@@ -337,8 +338,8 @@ static bool is_own_address(const addrinfo& address) {
 }
 
 /// Resolves the host to a numeric address, IPv4 before IPv6. A name can have addresses of
-/// several machines, so we prefer one to which a socket can be bound here. If there is none, it
-/// returns the first address.
+/// several machines, so we prefer one to which a socket can be bound here. If there is none, we
+/// return the first address.
 static result<std::string> first_address(const endpoint& endpoint) {
   std::string why, foreign;
   for (const int family : {AF_INET, AF_INET6}) {

@@ -147,7 +147,8 @@ result<void> set_gateway_listen(node_config& out, std::string_view text);
 result<void> set_log_level(node_config& out, std::string_view text);
 result<void> set_log_format(node_config& out, std::string_view text);
 
-/// Resolves the host names on which this node listens. The gateway uses the first address, IPv4
+/// Checks that the host names on which this node listens resolve. The gateway's name is added
+/// to `gateway.hosts`, and replaced by an address: one of this machine if possible, and IPv4
 /// before IPv6. Errors: bad_config.
 result<void> resolve_listening(node_config& config);
 
@@ -159,7 +160,8 @@ struct node_keys {
 /// Errors: those of signing_key::load; bad_config.
 result<node_keys> load_keys(const node_config& node);
 
-/// The verified content of a file of handovers; empty if there is no file. Errors: bad_config.
+/// The verified content of a file of handovers; empty if there is no file. Errors: bad_config,
+/// and those of read_bounded.
 result<std::vector<handover>> load_epochs(const std::filesystem::path& file,
                                           const genesis& mesh);
 

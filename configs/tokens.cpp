@@ -39,7 +39,8 @@ result<void> check_account(std::string_view text) {
     return make_error(errc::bad_config, "account: is " + shown
                                             + ", expected a name such as li-na, or li-na@hq "
                                               "for an account of another party");
-  // Its token could submit verdicts, confirmations and vote keys in the name of the node.
+  // A token of the account `node` could submit verdicts, confirmations and vote keys in the
+  // name of the node.
   if (text.substr(0, at) == "node")
     return make_error(
         errc::bad_config,

@@ -29,8 +29,8 @@ token_hash hash_token(std::string_view token);
 /// its hash.
 token_hash void_digest(const token_hash& hash);
 
-/// The file keeps this many replaced tokens of an account, and its owner can replace this many
-/// a day.
+/// The file keeps this many replaced tokens of an account, and the account itself can
+/// replace this many a day.
 constexpr std::size_t max_void_tokens = 5;
 
 struct void_token {
@@ -93,7 +93,8 @@ enum class renewed_by {
 };
 /// Gives the account a new token; its former ones become void. Only the caller gets to see the
 /// token. Creates the file if there is none. Errors: forbidden; too_large, if the file would
-/// exceed `max_bytes`; those of token_list::load and replace_file. Then the file is unchanged.
+/// exceed `max_bytes`; those of token_list::load and replace_file. Then the file is unchanged,
+/// unless only the last sync of its folder has failed.
 result<std::string> renew_token(const std::filesystem::path& file, std::string_view account,
                                 std::optional<token_day> last_day,
                                 renewed_by renewer = renewed_by::administrator,

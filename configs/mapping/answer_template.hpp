@@ -32,7 +32,7 @@ private:
   struct piece {
     std::string literal;              ///< before the placeholder
     std::optional<placeholder> value; ///< none at the end
-    bool in_cdata = false;            ///< alone in a CDATA section
+    bool in_cdata = false;            ///< in a CDATA section that has only placeholders
   };
   struct part {
     std::vector<piece> pieces;

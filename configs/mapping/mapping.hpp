@@ -29,7 +29,7 @@ struct table_layout {
 
 class mapping {
 public:
-  /// Errors: not_found, bad_config (with file and line).
+  /// Errors: not_found, too_large, bad_config (with file and line).
   static result<mapping> open(const std::filesystem::path& file);
   static result<mapping> parse(std::string_view text, const std::string& file,
                                const file_source& read = read_file);

@@ -7,8 +7,8 @@
 
 namespace tallymesh {
 
-/// The first duplicate key, as written in `text`, which must be valid JSON. Only the first 256
-/// keys of an object are compared.
+/// The first duplicate key, as written in `text`, which must be valid JSON. A key is compared
+/// only with the first 256 keys of its object.
 std::optional<std::string_view> repeated_key(std::string_view text);
 
 } // namespace tallymesh

@@ -39,7 +39,7 @@ public:
   static signing_key from_seed(const std::array<std::uint8_t, 32>& seed);
 
   /// Reads a key file: the seed as 64 hexadecimal characters. Errors: not_found, malformed,
-  /// forbidden (other users can read the file).
+  /// bad_config (not a regular file), forbidden (other users can read the file).
   static result<signing_key> load(const std::filesystem::path& file);
   /// Writes the seed with mode 0600. Errors: conflict (the file exists), storage.
   result<void> save(const std::filesystem::path& file) const;

@@ -43,7 +43,8 @@ constexpr std::size_t max_execution_part_bytes = 1024 * 1024;
 /// What one request for history or for a checkpoint returns, in parts of the same size: at
 /// least a block with its execution and its batches.
 constexpr std::size_t max_history_bytes = max_execution_bytes + 4 * max_block_payload_bytes;
-/// In one message. A value that is encoded in one byte takes 40 in memory.
+/// In one call of `decode`, be it of a message or of a stored record, and in one batch. Needed
+/// because a value that is encoded in one byte takes 40 in memory.
 constexpr std::size_t max_decoded_values = 512 * 1024;
 /// How long an operation may stay valid, counted from the time of its block. A gateway allows a
 /// day by its own clock.

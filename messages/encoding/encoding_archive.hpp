@@ -1,7 +1,7 @@
 // The cereal archives behind encode and decode: they define how integers, texts, lists and
 // variants are encoded. cereal's own binary archive is not used, because it resizes containers
-// to lengths that it has not checked. Slow to compile: include it only in source files that end
-// in TALLYMESH_ENCODING(type) lines. Any thread.
+// to lengths that it has not checked. Slow to compile: include it only in source files that
+// need the archives, such as for TALLYMESH_ENCODING(type). Any thread.
 //
 // The input of `decode` comes from peers and clients. A message of a few bytes can claim a list
 // of four billion elements, and a decoder that believed it would exhaust the node's memory. So
@@ -23,7 +23,7 @@
 
 namespace tallymesh {
 
-/// Thrown and caught inside `decode`.
+/// Thrown by the reader. `decode` and `open_batch` catch it, and return it as an error.
 struct malformed_bytes {
   error why;
   malformed_bytes(const char* message) : why(make_error(errc::malformed, message)) {}

@@ -29,8 +29,8 @@ class object_store {
 public:
   virtual ~object_store() = default;
 
-  /// Creates or replaces the object. Atomic, and durable when it returns. After a crash, no
-  /// part of `content` stays beyond the next `prepare`.
+  /// Creates or replaces the object. Atomic, and durable when it returns. If a crash
+  /// interrupts it, the next `prepare` removes what was partly written.
   virtual result<void> put(const std::string& name, bytes_view content) = 0;
   /// Errors: also not_found, too_large.
   virtual result<bytes> get(const std::string& name, std::size_t max_bytes) = 0;

@@ -25,7 +25,8 @@ struct vm_id {
   bool operator==(const vm_id&) const = default;
 
   static constexpr std::string_view prefix = "mesh version ";
-  /// Also of VMs that this program lacks. 0 if `version` names none.
+  /// The mesh version that `version` names, even if this program lacks its VM. 0 if it names
+  /// none.
   mesh_version number() const;
 };
 

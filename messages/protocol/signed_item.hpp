@@ -1,5 +1,5 @@
-// Everything that nodes sign has the same form, so any two contradicting signatures of a node
-// are evidence against it (rules S0, S18):
+// All that a node sends under its vote key has the same form, so any two contradicting
+// signatures are evidence against it (rules S0, S18):
 //   "tallymesh" | chain | epoch | kind | signer | position | digest
 // Only attestations sign a text instead (proofs/signed_head.hpp). Value types; any thread.
 #pragma once

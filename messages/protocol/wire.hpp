@@ -190,7 +190,7 @@ struct checkpoint_id {
 };
 constexpr std::size_t max_served_checkpoints = 2;
 
-/// Both are included. Zeros: no block.
+/// `first` and `last` belong to the range. Both are 0 if it is empty.
 struct height_range {
   block_height first = 0, last = 0;
   std::uint64_t size() const { return first == 0 ? 0 : last - first + 1; }
@@ -206,7 +206,7 @@ struct fetch_checkpoints {
   template <class Archive>
   void serialize(Archive&) {}
 };
-/// Those that the sender serves. Also sent unasked, when `lacking` changes (S41.7).
+/// The checkpoints that the sender serves. Also sent unasked, when `lacking` changes (S41.7).
 struct fetched_checkpoints {
   std::vector<checkpoint_id> checkpoints;
   /// The newest ranges of blocks that the sender cannot serve, ascending; none if it does not

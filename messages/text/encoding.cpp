@@ -230,7 +230,7 @@ result<recognised_encoding> recognise_encoding(const byte_source& file) {
   const double gb18030 = findings.gb18030.share(), big5 = findings.big5.share();
   if (findings.is_utf8) {
     // Without a sample, the file is pure ASCII. Otherwise it can be GB18030 that is valid UTF-8
-    // by chance, so we ask if it also reads as everyday Chinese.
+    // by chance, so we refuse to choose if it also reads as everyday Chinese.
     if (findings.sample.empty() || findings.is_surely_utf8 || gb18030 < likely)
       return recognised_encoding{std::string(utf8), 0};
     return unclear(findings.sample, std::string(utf8), "GB18030");

@@ -37,9 +37,11 @@ inline constexpr std::size_t max_tag_bytes = 16 * 1024;
 inline constexpr std::size_t max_xml_name_bytes = 512;
 
 /// Returns the root element. `charset`: the encoding that the sender named outside the
-/// document, for example in a header; empty if it did not. Otherwise the document's own
-/// declaration counts. Reads UTF-8, UTF-16, GB18030 (with GBK and GB2312), Big5 and ISO-8859-1.
-/// Errors: malformed, too_large, unsupported (another encoding). They name the line.
+/// document, for example in a header; empty if it did not. A byte order mark takes precedence
+/// over it, and the document's own declaration counts only without both.
+/// Reads UTF-8, UTF-16, GB18030 (with GBK and GB2312), Big5 and ISO-8859-1.
+/// Errors: malformed, too_large, unsupported (another encoding). Those of the parser name the
+/// line.
 result<xml_element> parse_xml(std::string_view document, std::string_view charset = {},
                               const xml_limits& limits = {});
 

@@ -28,7 +28,7 @@ public:
   }
 
   /// The first element that got a text which XML cannot carry; empty if there is none.
-  /// Otherwise the document lacks this text, and must not be used.
+  /// If there is one, the document lacks that text, and must not be used.
   const std::string& failed_element() const { return failed_element_; }
 
 private:
