@@ -7,9 +7,9 @@
 namespace tallymesh::contracts::audit {
 
 constexpr char anchors_table[] = "audit.anchors", activity_table[] = "audit.activity";
-/// Of one anchor.
+/// The most rows of `activity_table` that one anchor can add, as in audit.lua.
 constexpr std::size_t max_activity_rows = 200;
-/// Its accounts read the audit log of their node.
+/// Accounts with this role read the audit log of their node.
 constexpr std::string_view auditor_role = "auditor";
 
 builtin contract();

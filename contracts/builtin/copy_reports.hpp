@@ -43,7 +43,7 @@ std::string_view to_string(state condition);
 std::string_view to_string(cause why);
 std::optional<cause> cause_named(std::string_view name);
 state state_of(cause why);
-/// False if it can end by itself, or was intended.
+/// Whether somebody must act. False if the cause can end by itself, or was intended.
 bool needs_person(cause why);
 /// Of two causes of one copy, the worse one is shown.
 bool is_worse(cause why, cause than);

@@ -56,9 +56,9 @@ bool is_open(const value_map& delivery);
 /// The state that users see. An open delivery is "applied" if its number is at most `applied`
 /// of its inbox, and otherwise "pending".
 std::string state_of(std::string stored, std::int64_t number, std::int64_t applied);
-/// Whether the account may fetch this delivery: it must be addressed to the account or its
-/// party, and the account must have the right to read `table`, the row's table. Null: no such
-/// table.
+/// Whether the account may fetch this delivery. It must be addressed to the account or its
+/// party, and the account must have the right to read the row. `table` is the table of that
+/// row, or null if it no longer exists.
 bool may_take(const table* table, const value_map& delivery, const actor& actor);
 
 inline constexpr const char* deliveries_table = "distribution.deliveries";

@@ -48,7 +48,7 @@ static std::string with_contracts_of(const std::vector<operation_step>& steps,
   constexpr std::size_t max_bytes = 1024; // distribution.lua
   const auto listed_names = names_listed_in(listed);
   std::set<std::string_view> names(listed_names.begin(), listed_names.end());
-  // It counts as known, so it is never added to the list.
+  // We treat "distribution" as listed already, so that it is never added to the list.
   names.insert("distribution");
   for (const auto& step : steps)
     if (names.insert(step.contract).second)

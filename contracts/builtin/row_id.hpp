@@ -7,7 +7,7 @@
 
 namespace tallymesh::contracts {
 
-/// 32 hexadecimal digits. `author` is "account@node".
+/// 32 hexadecimal digits. `author` is "account@party".
 inline std::string row_id(std::string_view author, const operation_id& operation) {
   return hash(digest_kind::row, {as_bytes(author), operation.raw}).hex().substr(0, 32);
 }

@@ -19,7 +19,8 @@ constexpr std::string_view masked = "masked";
 
 constexpr char unreadable_member[] = "encrypted";
 
-/// Whether the account has no right to the value. The other causes are faults.
+/// Whether the account has no right to the value. `masked` only hides a value that it may read,
+/// and the other causes are faults.
 inline bool is_withheld(std::string_view cause) {
   return cause == not_a_reader || cause == no_scope;
 }

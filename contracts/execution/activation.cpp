@@ -25,7 +25,7 @@ namespace {
 using fault = std::optional<activation_refusal>; ///< nothing: no fault
 using outcome_of_row = result<void, refusal>;
 
-/// The values of the row's key as URLs and command lines write them: "2026,17".
+/// The values of the row's key, for people to read: "2026,17".
 std::string key_of_row(const table& table, const value_map& row) {
   std::string text;
   for (const auto number : table.key) {

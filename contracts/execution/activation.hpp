@@ -25,7 +25,7 @@ enum class activation_fault : std::uint8_t {
   other_contract,     ///< it declares another name or version than the proposal
   built_in,           ///< a built-in contract has this name
   cannot_run,         ///< its code does not compile
-  closed_rows,        ///< it would reopen settled rows
+  closed_rows,        ///< it would unprotect settled, retired or anonymised rows
   contradicts_others, ///< it refers to a table, node or account that does not exist
   table_has_rows,     ///< it drops `table`, which has rows such as `row`
   row_does_not_fit,   ///< `row` of `table` breaks the new declaration; `cause`

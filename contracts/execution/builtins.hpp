@@ -19,8 +19,9 @@ struct builtin {
   /// Runs an action. Rights are checked and the arguments match the declared params.
   result<void, refusal> (*perform)(transaction& tx, std::string_view action,
                                    const value_map& arguments) = nullptr;
-  /// Called before each write to any contract's table. Can refuse a change of the row, or
-  /// record it.
+  /// Called before a row of any contract is stored, deleted or anonymised. It can refuse the
+  /// change, or record it. It is not called when a row retires, or when a new version converts
+  /// it or deletes it as invalid.
   result<void, refusal> (*guard)(transaction& tx, const table& where,
                                  const bytes& row_key) = nullptr;
   /// Called before a new version of any contract is activated. Errors: bad_config.

@@ -33,7 +33,8 @@ public:
     if (!mesh_.index_of(name))
       mesh_.parties.push_back({std::string(name), at.value_or(tier{})});
   }
-  /// Then the contracts can name more parties than were added.
+  /// Whether there are more parties than a mesh can have. No further ones are added then, so
+  /// the contracts can name some that are missing here.
   bool has_too_many() const { return mesh_.parties.size() > limits::max_members; }
   void add_account(std::string_view full) {
     const auto at_sign = full.find('@');

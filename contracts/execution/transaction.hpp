@@ -211,7 +211,8 @@ public:
   /// sorted. Refusals: those of the guards.
   result<cleared_row, refusal> begin_anonymising(const table& table, const bytes& key,
                                                  std::span<const std::string> fields);
-  /// Puts it back with its identity. No check applies, because only values are missing.
+  /// Puts the row back with its identity. Its constraints are not checked again, because it has
+  /// only lost values. Refusals: those of `write`.
   result<void, refusal> end_anonymising(const table& table, cleared_row row);
   /// See contracts::erased_before.
   change_place erased_before(const table& table, bytes_view key) const;
@@ -374,7 +375,8 @@ public:
     transaction& tx_;
     const std::uint64_t used_, limit_;
   };
-  /// The budget of each activation: activation_gas, unless a dry run has less.
+  /// Sets the budget of each activation and of other long work. It is activation_gas, unless
+  /// this is a dry run, a test, a vote that does not decide, or one of several steps.
   void limit_activation(std::uint64_t gas) { activation_gas_ = std::min(gas, activation_gas); }
   std::uint64_t gas_of_activation() const { return activation_gas_; }
 
@@ -441,7 +443,7 @@ private:
                                given_row row, same_values then);
   /// The row that has this key, or that the present transaction has deleted from it.
   std::optional<change_place> identity_at(const held_row& found) const;
-  /// Without any check.
+  /// Deletes the row without asking the guards, and even if other rows refer to it.
   result<void, refusal> write_deletion(opened_row at);
   /// A write that has broken `unique` or `references`.
   struct deferred_check {

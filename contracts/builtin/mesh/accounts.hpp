@@ -47,7 +47,8 @@ result<void, refusal> dismiss_all(transaction& tx, mesh_facts::party& party);
 
 /// The access tokens that nodes have replaced. A restored node gets them back with the chain.
 constexpr std::string_view void_tokens_table = "mesh.void_tokens";
-/// Only for the account `node`, and for its own gateway.
+/// Records a token that the author's node has replaced. Refusal: forbidden, unless the author
+/// is the account `node`.
 result<void, refusal> void_token(transaction& tx, const value_map& arguments);
 
 } // namespace tallymesh::contracts::accounts

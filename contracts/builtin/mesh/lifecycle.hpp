@@ -34,12 +34,13 @@ namespace tallymesh::contracts::lifecycle {
 /// | migrated_since   | a migration has run since that source was active                   |
 /// | same_state       | the contract is already frozen, or already not frozen              |
 /// | already_open     | the account has an open proposal of this kind for this contract    |
-/// | unknown_party    | the rules name a party or an account that the mesh does not have   |
+/// | unknown_party    | the rules or a vote name a party or an account that does not exist |
 /// | too_many_open    | the account or its node has too many open proposals                |
 /// | too_often        | the account has used its share of max_proposals_per_hour           |
 /// | bad_threshold    | the rules require fewer than f+1 nodes, or more than may approve   |
 /// | not_open         | the proposal is decided, withdrawn or expired                      |
 /// | not_proposer     | only the proposer may withdraw a proposal                          |
+/// | not_waiting      | a vote asks to delete invalid rows, but the change does not wait   |
 /// | has_verdict      | the node has already submitted its verdict                         |
 builtin contract();
 

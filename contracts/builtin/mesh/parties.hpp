@@ -32,7 +32,7 @@ result<std::vector<std::string>, refusal> apply(transaction& tx, mesh_facts& mes
 /// Stores the list under the subject of its votes, so that other voters can see and repeat it.
 result<void, refusal> publish(transaction& tx, const std::string& subject,
                               const value_map& arguments);
-/// When the list is decided.
+/// Removes what `publish` has stored. Call it when the list is decided.
 result<void, refusal> unpublish(transaction& tx, const std::string& subject);
 
 /// The action `limit_party`. Refusal: forbidden, unless the author administers the host.

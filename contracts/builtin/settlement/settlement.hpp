@@ -69,7 +69,7 @@ result<void> check_upgrade(const contracts::contract& now,
 /// Level 1 and those in the rule "books" read all their rows, and each party those that name
 /// it.
 bool is_book(const table& declared);
-/// For a row of the books.
+/// Whether a row of the books has this party in one of its fields, such as payer or payee.
 bool names_party(const value_map& row, std::string_view party);
 
 builtin contract();
