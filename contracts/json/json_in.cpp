@@ -26,8 +26,8 @@ constexpr std::size_t scratch_bytes = 32 * 1024;
 /// allows for a list of one-digit numbers, in which "1," becomes nine bytes. Long decimals can
 /// grow more than that, but the mempool checks the size again.
 constexpr std::size_t surely_small_bytes = limits::max_operation_bytes / 8;
-/// A longer text always exceeds the limit, because JSON needs at most six characters for a byte
-/// (\u001f).
+/// A longer text is refused without being parsed. JSON needs at most six characters for a byte
+/// (\u001f), so its operation is too large, unless the text is padded, as with whitespace.
 constexpr std::size_t max_operation_text_bytes = 6 * limits::max_operation_bytes;
 /// Number of ids for which random bytes are generated at once.
 constexpr std::size_t ids_per_draw = 64;
@@ -249,7 +249,7 @@ bool is_condition_word(const json::value& given) {
          || given == "not_erased";
 }
 
-/// Old values, and digests of old values.
+/// Converts the members of a condition, which are old values or digests of old values.
 result<void> typed_expectations(const contracts::table& table, const json::object& given,
                                 value_map& out) {
   const auto is_digest = [](const auto& member) {
@@ -358,9 +358,9 @@ public:
     return out_.action == "delete" && arguments_->contains("keys");
   }
 
-  // After read_arguments.
+  // `arguments`, `rows` and `contract` are valid only after `read_arguments` has succeeded.
   value_map& arguments() { return typed_; }
-  /// 1 unless it is a set.
+  /// The number of rows in a set; 1 for any other step.
   std::size_t rows() const {
     if (!is_set()) return 1;
     return find(typed_, out_.action == "store" ? "rows" : "keys")->as<value_list>()->size();
@@ -590,7 +590,7 @@ private:
     return {};
   }
 
-  /// Also checks the right to store it.
+  /// Converts a row to the declared types, and checks its key and the right to store it.
   result<value_map> typed_row(const json::value& input) const {
     TALLYMESH_CHECK(check_right(table_->storers, "store into", table_->name, nullptr));
     const auto* fields = input.if_object();
@@ -645,7 +645,8 @@ private:
     return flag;
   }
 
-  /// `names`: null for the fields of the key.
+  /// Finds the field of each column of a set. `names` is the argument "fields" of a store. It
+  /// is null for a delete, whose columns are the fields of the key.
   result<void> read_columns(const json::value* names) {
     if (names == nullptr) {
       for (const auto number : table_->key) {
@@ -712,7 +713,8 @@ private:
     return {};
   }
 
-  /// Returns its condition. After an error, `row` has the values before the wrong one.
+  /// Converts one row of a set into `row`, and returns the condition on it. After an error,
+  /// `row` has the values before the wrong one.
   result<value> read_set_row(const json::value& input, const json::value* expect,
                              value_list& row) const {
     if (!input.is_array() || input.get_array().size() != columns_.size())

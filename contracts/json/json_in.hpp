@@ -51,7 +51,7 @@ struct unchecked_operation {
 
 struct checked_operation {
   result<operation> content;
-  /// If the client has chosen the id. Otherwise `content` has a new one.
+  /// The id that the client has chosen, if any. Without one, `content` gets a new id.
   std::optional<operation_id> client_id{};
   /// The number of its values for encrypted fields. Unless `content` is signed they are still
   /// clear, and it must not leave the gateway like this.
@@ -77,7 +77,7 @@ private:
   std::unique_ptr<scratch> scratch_;
 };
 
-/// As POST /v1/operations takes it.
+/// The operation in the form that POST /v1/operations takes.
 boost::json::object to_json(const unchecked_operation& unchecked);
 
 /// Reads the fields of a row from a JSON object and converts them to the declared types. Fields

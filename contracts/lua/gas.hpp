@@ -29,11 +29,11 @@ constexpr std::uint64_t activation_gas = 5'000'000'000;
 constexpr std::uint64_t migration_gas = 400'000'000;
 /// A version without `migrate` is activated in steps if its rows need more than this.
 constexpr std::uint64_t at_once_gas = 50'000'000;
-/// A step ends with the row that exceeds this.
+/// A step ends after the row with which its gas exceeds this.
 constexpr std::uint64_t step_gas = 20'000'000;
 /// An index entry that a step adds or removes. Most of them change a page of their own.
 constexpr std::uint64_t step_entry_gas = 4'000;
-/// One that it adds to a sorted run.
+/// An index entry that a step adds to a sorted run.
 constexpr std::uint64_t run_entry_gas = 800;
 /// Finding the author of a row that a migration rewrites, in the block that stored it.
 constexpr std::uint64_t authorship_gas = 10'000;

@@ -1,7 +1,7 @@
 // The calls that a running contract can make (`ctx` in CONTRACTS.md). Implemented over a
 // transaction by transaction_host, and in memory by tests. A refusal ends the whole operation
-// with that outcome; the contract cannot catch it, and the caller rolls back. One host for each
-// run; one thread.
+// with that outcome; the contract cannot catch it, and the caller rolls back. The exception is
+// limit_exceeded from a settlement with `if_covered`. One host for each run; one thread.
 #pragma once
 
 #include "contracts/rows/row.hpp"

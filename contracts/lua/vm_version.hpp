@@ -7,7 +7,7 @@
 
 namespace tallymesh::contracts {
 
-/// Those of the mesh versions 1, 2, ….
+/// The VMs of the mesh versions 1, 2, …, in that order.
 const std::vector<vm_id>& carried_vms();
 bool carries(const vm_id& vm);
 

@@ -258,7 +258,7 @@ struct table {
   /// one.
   bool enforces_constraint(std::size_t index) const;
   const field* find_field(std::string_view name) const;
-  /// Also by an earlier name.
+  /// Finds a field by its present name, or by an earlier one.
   const field* find_renamed(std::string_view name) const;
   /// Null unless the table has this field, and it is encrypted.
   const encrypted_field* find_encrypted(std::string_view name) const;
@@ -270,8 +270,8 @@ struct encrypted_param {
   std::string param, table, field; ///< `table`: without the contract
 };
 
-/// An action that the contract implements in Lua, beside the native store, delete, erase and
-/// distribute.
+/// An action that the contract implements in Lua, beside the native store, delete, rekey, erase
+/// and distribute.
 struct action {
   std::string name;
   std::string doc;           ///< one line; may be empty
@@ -377,7 +377,8 @@ constexpr std::size_t max_choices_in_all = 16 * 1024;
 constexpr std::size_t max_type_depth = 4; ///< lists and records within each other
 constexpr std::size_t max_list_elements = 10'000;
 constexpr std::size_t max_owner_fields = 2;
-/// Entries of the maps of party_in, each time that they are used, and labels.
+/// The limit for the sum of labels, old names of fields, SQL names, and entries in the maps of
+/// party_in. A map counts each time that it is used.
 constexpr std::size_t max_mapped_texts = 64 * 1024;
 constexpr std::size_t max_label_bytes = 128;
 constexpr std::size_t max_grantees = 256;

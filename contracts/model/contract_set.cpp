@@ -6,7 +6,7 @@
 
 namespace tallymesh::contracts {
 
-/// A node or an account that the entry names and the mesh does not have; otherwise null.
+/// A party or an account that the entry names and the mesh does not have; otherwise null.
 static const std::string* unknown_party(const mesh_facts& mesh, const grantee& grantee) {
   if (grantee.parties)
     for (const auto& [text, node] : *grantee.parties)

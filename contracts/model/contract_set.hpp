@@ -36,7 +36,7 @@ public:
     std::size_t reference = 0; ///< index into table::references
   };
 
-  /// Errors: bad_config (duplicate names, invalid references, rights of unknown nodes or
+  /// Errors: bad_config (duplicate names, invalid references, rights of unknown parties or
   /// accounts).
   static result<contract_set_ptr> make(mesh_facts mesh, std::vector<contract_entry> all);
   /// A copy with an additional contract or another version of one. Errors as above.

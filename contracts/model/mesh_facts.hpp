@@ -107,7 +107,7 @@ struct mesh_facts {
     actor acting(std::string_view account_name, const account& stored) const {
       return {account_name, name, at, {}, &stored.roles, stored.is_admin, &stored.scopes()};
     }
-    /// Also one that has not started, or is retired.
+    /// Also true if the node has not started, or is retired.
     bool has_node() const { return role != node_role::none; }
     /// Other nodes accept links and forwarded batches from it.
     bool has_valid_keys() const { return has_node() && role != node_role::retired; }
@@ -142,7 +142,7 @@ struct mesh_facts {
   /// S30.6: replaces `newest`. Voters that are not in `next` become candidates.
   void recover(const voter_set& next);
 
-  /// The default for a node that is not known yet.
+  /// The budget of a node. A node that is not known yet has the default.
   std::uint64_t bytes_per_day(node_index number) const {
     return number < parties.size() ? parties[number].bytes_per_day : default_bytes_per_day;
   }

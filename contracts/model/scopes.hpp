@@ -29,7 +29,7 @@ public:
 
   scope_set() = default;
   scope_set(std::initializer_list<account_scope> scopes);
-  /// Those of administrators, and of the node's own software.
+  /// All scopes. Administrators and the node's own software have these.
   static const scope_set& all();
   /// Skips texts that are no scopes.
   template <class Texts>

@@ -21,7 +21,8 @@ std::optional<std::int64_t> datetime_from_text(std::string_view text);
 std::string datetime_text(std::int64_t ms);
 constexpr std::size_t datetime_bytes = 24;
 
-/// The same two with microseconds: "2026-11-05T08:30:00.000000Z".
+/// Like `datetime_from_text` and `datetime_text`, but with microseconds:
+/// "2026-11-05T08:30:00.000000Z".
 std::optional<std::int64_t> microseconds_from_text(std::string_view text);
 std::string microseconds_text(std::int64_t us);
 

@@ -21,7 +21,7 @@ inline bool has_digest(const field& declared) {
          && (declared.kind == text || declared.kind == bytes || declared.kind == json);
 }
 
-/// A text counts in UTF-8. Nothing for other values.
+/// The bytes to hash: the UTF-8 of a text, or the bytes themselves. Nothing for other values.
 inline std::optional<bytes_view> digested_bytes(const value& content) {
   if (const auto* text = content.as<std::string>()) return as_bytes(*text);
   if (const auto* raw = content.as<bytes>()) return bytes_view(*raw);

@@ -328,9 +328,9 @@ void overlay::rewind(mark_t to) {
   while (journal_.size() > to.writes) {
     auto& last = journal_.back();
     auto& change = changes_.changes.back();
-    // The change has what the overlay held before it, with two gaps that do no harm. A deleted
-    // row loses its `created`, which is read only for rows that exist. And `is_retired` cannot
-    // have been set, because a retired key is never written again.
+    // We restore the earlier state from the change, which lacks two details that do no harm. A
+    // deleted row loses its `created`, which is read only for rows that exist. And `is_retired`
+    // cannot have been set, because a retired key is never written again (S42.2).
     if (last.fresh)
       drop(last.at);
     else

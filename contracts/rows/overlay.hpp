@@ -59,7 +59,8 @@ public:
   /// The size of the current block's changes: keys, and rows before and after.
   std::size_t change_bytes() const { return change_bytes_; }
   std::uint32_t changes() const { return static_cast<std::uint32_t>(changes_.changes.size()); }
-  /// The index entries that were added since `mark().entries` was `first`.
+  /// The size of the index entries that were added since `mark().entries` was `first`, with
+  /// `overhead_bytes` for each.
   std::size_t added_entry_bytes(std::size_t first, std::size_t overhead_bytes) const;
   /// Adds the size of other content of the block. `rewind` undoes it.
   void add_bytes(std::size_t count) { change_bytes_ += count; }

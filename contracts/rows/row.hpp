@@ -32,7 +32,8 @@ result<value, refusal> convert(const field& field, const value& given);
 /// `given` stays as it is if it is refused.
 result<void, refusal> convert_in_place(const field& field, value& given);
 
-/// The same for what an operation on the chain gives: an encrypted field takes a ciphertext.
+/// Like `convert`, for a value in an operation on the chain. There, an encrypted field takes a
+/// ciphertext.
 result<value, refusal> convert_stored(const field& field, const value& given);
 
 /// The type of the number that a store can add to this field. It has the scale of the field,
@@ -56,7 +57,7 @@ constexpr std::size_t ciphertext_overhead_bytes = 80, padding_bytes = 32;
 bool is_ciphertext_size(const field& field, std::size_t size_bytes);
 
 /// Parses a value from a URL, a command line or a CSV cell: bool as true or false, bytes as
-/// hexadecimal. For an optional field, empty text is null. Errors: malformed.
+/// hexadecimal. An empty text is null if the field `takes_blank_as_null`. Errors: malformed.
 result<value> value_from_text(const field& field, std::string_view text);
 
 using moved_entries = boost::container::small_vector<index_change, 4>;

@@ -17,8 +17,8 @@ public:
   bool flag(std::string_view field) const;
 };
 
-/// Reads several fields in one pass. They must be requested in alphabetical order; otherwise
-/// they appear to be missing.
+/// Reads several fields in one pass. They must be requested in the byte order of their names,
+/// in which capital letters come first; otherwise they appear to be missing.
 class row_reader {
 public:
   explicit row_reader(const row_view& row) : at_(row) {}

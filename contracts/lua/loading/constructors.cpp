@@ -191,7 +191,7 @@ static int make_json(lua_State* lua) {
   return make_sized(lua, field_kind::json, "json", "json{max=1000}");
 }
 
-/// Empty if it is left out.
+/// Reads an option whose value is a name. Returns an empty text if the option is left out.
 static std::string name_option(lua_State* lua, const char* option, const char* example) {
   std::string name;
   if (lua_getfield(lua, 1, option) != LUA_TNIL) {

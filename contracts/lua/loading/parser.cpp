@@ -86,7 +86,7 @@ private:
   /// Calls `inspect` with the table that encrypted or encrypted_for has returned, if the type
   /// is one. `constructor` is its name. The argument says whether optional(…) is around it.
   void if_encrypted(const char* constructor, const std::function<void(bool)>& inspect);
-  /// `type`: if it is known already.
+  /// Reads the type on top of the stack, unless the caller gives one in `type`.
   field read_field(const std::string& path, const std::string& name,
                    std::optional<field> type = {});
   void read_encrypted(table& into, const std::string& path);
@@ -102,7 +102,8 @@ private:
   void read_references(table& into, std::vector<reference>& list, const std::string& path);
   void read_hidden(table& into, const std::string& path);
   void read_migration(table& into, const std::string& path);
-  /// A field that can have a default, be a counter or get another name.
+  /// Finds a field that can have a default, be a counter or get another name. Fails if it is
+  /// missing, encrypted or in the key.
   field& plain_field(table& owner, const std::string& path, const std::string& name) const;
   void read_defaults(table& into, const std::string& path);
   void read_counters(table& into, const std::string& path);
@@ -110,7 +111,7 @@ private:
   void read_retention(table& into, const std::string& path);
   void check_currencies(const table& owner, const std::string& path) const;
   void read_renames(table& into, const std::string& path);
-  /// Empty for nil.
+  /// Reads the name of a table or a column in a database. Returns an empty text for nil.
   std::string read_sql_name(const std::string& path);
   void read_sql_names(table& into, const std::string& path);
   void read_serial_keys(serial_ranges& into);

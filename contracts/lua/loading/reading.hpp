@@ -22,7 +22,8 @@ result<void> check_source(std::string_view source, const std::string& file_name,
 /// Like `parse`. Sets `gas` to the price of loading the file once, also after an error.
 result<contract> parse_metered(std::string_view source, std::uint64_t& gas);
 
-/// The number of tables, actions, fields, choices and grantees.
+/// The size of a contract, for the price of loading it. It counts tables, actions, fields,
+/// choices, labels, grantees and the like. Defaults and renamed fields count more than once.
 std::size_t count_declarations(const contract& declared);
 
 std::string shown_file_name(std::string_view file_name);
