@@ -53,7 +53,8 @@ public:
   /// stores `added` instead; atomic and synced.
   result<void> replace_through(std::span<const lane_tip> cut, std::span<const batch_ptr> added);
 
-  /// If the lane and seq are archived, it is true for any digest, because it reads no segment.
+  /// This reads no segment. So it is true for any digest if the catalogue covers the lane and
+  /// seq, even if their block is in the gap or was given up.
   result<bool> contains(const lane_tip& tip) const;
   /// Errors: not_found, damaged, storage.
   result<batch_ptr> get(const lane_tip& tip) const;
@@ -86,7 +87,7 @@ public:
   /// Erases the arguments of the operations that `selects` accepts, in all batches at these
   /// places. Ends after the place that exceeds `max_bytes`, and returns how many are done. Can
   /// be repeated. `only_live`: it reads no segment. `before_writing`: called if there is
-  /// something to erase. Errors: its own, damaged, storage.
+  /// something to erase. Errors: those of `before_writing`, damaged, storage.
   result<std::size_t>
   erase(std::span<const batch_place> places,
         const std::function<bool(const batch& batch, const operation& operation)>& selects,

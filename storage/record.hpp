@@ -1,6 +1,6 @@
 // Encoding of keys and values. Integers in keys are big-endian, so that LMDB sorts them as
-// numbers. Values start with a checksum over store, kind, key and content. Internal to this
-// folder; any thread.
+// numbers. A *sealed* value starts with a checksum over store, kind, key and content. Internal
+// to this folder; any thread.
 #pragma once
 
 #include "messages/protocol/block.hpp"

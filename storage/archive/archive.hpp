@@ -46,8 +46,9 @@ public:
   void suspect(block_height last);
   std::set<block_height> take_suspects();
 
-  /// `flock`: shared during a backup, exclusive while records or objects move. Empty if
-  /// `operation` has LOCK_NB, and the other side holds it. Fails with storage.
+  /// `flock`: shared during a backup, exclusive while the archiver writes or drops a segment.
+  /// The result is empty if `operation` has LOCK_NB, and the other side holds the lock. Fails
+  /// with storage.
   file_descriptor lock(int operation) const;
 
   const std::filesystem::path directory;                      ///< of `local`

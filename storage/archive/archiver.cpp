@@ -78,9 +78,9 @@ segment archiver::entry_of(block_height last) const {
 void archiver::prepare() {
   if (!archive_.remote) return or_fail(archive_.local->prepare());
   if (const auto cause = archive_.outage()) throw failure{*cause};
-  // `remote` should have segments if not all known ones are still to be moved there. If its
-  // directory is gone then, we must not create it again: new segments would go to the empty
-  // mount point.
+  // A known segment that is not waiting to be moved must be in `remote`. If there is such a
+  // segment and the directory of `remote` is gone, we must not create it again: new segments
+  // would go to the empty mount point.
   if (!archive_.location.is_bucket() && known_.size() > to_move_.size()
       && !std::filesystem::exists(archive_.location.url))
     fail(errc::storage, archive_.location.url + " has vanished; is its file system mounted?");

@@ -17,10 +17,11 @@
 // - Given up: the voters have decided that no node needs these blocks (S41.6).
 //
 // Invariant: a live record is deleted only when the catalogue names an object that has the same
-// content and was read back, or when its block is given up. Suppose that the archiver copies an
-// execution, an erasure then edits the live record, and the archiver deletes that record. The
-// erased row would be back. So it deletes only records that have not changed since it copied
-// them.
+// content and was read back, or when its block is given up. The exception is the batch of a
+// fork that no block has ordered, which is deleted without a copy. Suppose that the archiver
+// copies an execution, an erasure then edits the live record, and the archiver deletes that
+// record. The erased row would be back. So it deletes only records that have not changed since
+// it copied them.
 #pragma once
 
 #include "messages/protocol/wire.hpp"
@@ -46,7 +47,7 @@ struct archive_status {
   std::uint64_t segments = 0, size_bytes = 0;
   std::uint64_t damaged = 0;        ///< segments, including missing ones
   std::string first_damaged;        ///< its name
-  std::string problem;              ///< why the last step has failed; empty if it has not
+  std::string problem;              ///< the first error of the last `work`; empty if none
   std::uint64_t missing_blocks = 0; ///< in the gap
   /// The next blocks to fetch (catalogue_store::missing_from), up to the end of their segment.
   /// Empty also while a whole segment waits.

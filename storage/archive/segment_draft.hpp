@@ -1,6 +1,6 @@
 // The next version of a segment: its present records, replaced by the live ones of its heights
 // and batches (README.md, "Writing"). Internal to this folder; the archiver's thread.
-// Everything fails with damaged or storage.
+// Everything fails with damaged or storage. The constructor can also fail with is_archived.
 //
 // Writing a segment takes seconds, and erasures go on meanwhile. So the draft remembers the
 // checksum of each live record that it has read, and `prune` deletes only those that still have

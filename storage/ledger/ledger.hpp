@@ -116,7 +116,7 @@ public:
   erasure_store erasures{files()};
   catalogue_store catalogue{files()};
 
-  /// Stores consecutive blocks in one transaction; with a handover it is always synced (S24).
+  /// Stores consecutive blocks in one synced transaction.
   /// Returns whether it has put scattered keys into a sorted run; reads give the same results
   /// with and without.
   /// `is_searched`: true for an index that each write of a row searches. That would be slow
@@ -125,7 +125,7 @@ public:
   /// removes some of their entries, which is cheaper than leaving all to the steps of the
   /// change.
   /// Errors: conflict (a block that does not follow the last one, an operation that was
-  /// executed before), storage.
+  /// executed before), too_large (too many tables), damaged, storage.
   result<bool> append(std::span<const ledger_commit> commits,
                       const index_predicate& is_searched = {},
                       std::span<const index_name> dropped = {});

@@ -588,7 +588,8 @@ result<bool> ledger::append(std::span<const ledger_commit> commits,
       runs::keyspace_writer(tx, *space).drain(drained_entries);
   }));
   // S24: the node destroys its old vote key next, so a power loss must not take the closing
-  // block back.
+  // block back. The commit has synced it already, like every write of the ledger, so this
+  // second sync is only a safeguard.
   if (commits.back().handover) TALLYMESH_CHECK(sync());
   return has_added_run;
 }

@@ -88,7 +88,7 @@ void first_values_reader::complete(std::span<change> packed) {
   std::map<change_place, change*> replaced; // in this order, each piece is decompressed once
   for (auto& each : packed)
     // No encoded row is empty, so an empty one shows that `pack` has left out the values. An
-    // execution from the archive or from a peer has them already.
+    // execution from the archive or from `catalogue_store::restore` has them already.
     if (has_first_values(each) && each.after->size() == 0)
       if (const auto second = complete_from_table(each); second.height != 0)
         replaced[second] = &each;

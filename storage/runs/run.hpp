@@ -63,7 +63,8 @@ private:
   std::size_t index_ = 0;
 };
 
-/// The keys of `entries` must be above all keys that the run has.
+/// The keys of `entries` must be above all keys that the run has, or all lie between two of its
+/// neighbouring pages, or before its first one.
 void append_to_run(write_transaction& tx, database in, std::uint64_t run,
                    const entry_list& entries);
 /// Removes the keys from `first` through `last`, and returns their number. No trace of them

@@ -363,8 +363,8 @@ result<void> connection::follow(event_filter filter,
           TALLYMESH_TRY(wants_more, read_stream(gateway, path, filter, visit));
           return {};
         }));
-    // The stream has broken after it had begun. `repeat` counts that as a success and stays at
-    // its gateway, so we move on here.
+    // If the visitor wants more, the stream has broken after it had begun. `repeat` counts that
+    // as a success and stays at its gateway, so we move on here.
     if (!wants_more) return {};
     current_ = (current_ + 1) % gateways_.size();
     std::this_thread::sleep_for(retry_pause);

@@ -4,7 +4,8 @@
 //
 // Errors of all requests: unavailable, overloaded, unauthenticated, forbidden, not_found,
 // conflict, too_large, malformed (also a response that lacks a member), bad_config (a
-// certificate file). `error::reason` has the node's own code, such as "unknown_field".
+// certificate file), unsupported (the node does not know the path). `error::reason` has the
+// node's own code, such as "unknown_field".
 #pragma once
 
 #include "messages/api/copies.hpp"
@@ -57,8 +58,9 @@ public:
   result<http_response> submit_lines(std::string lines, const parameters& query,
                                      std::chrono::milliseconds timeout);
 
-  /// Has the node that `whoami` has last named encrypt the values of operations, one in each
-  /// line. Returns a line for each. request_signer uses it.
+  /// Asks a node to encrypt the values of operations, one in each line, and returns a line for
+  /// each. There is no fail-over: request_signer has just checked with `whoami` that the
+  /// current gateway may see these values, and the next one may not.
   result<std::string> prepare(std::string lines, bool blank_is_missing);
 
   // --- Rows. `table` is "contract.table".

@@ -213,7 +213,9 @@ private:
     return body.size() > max_answer_bytes ? CURL_WRITEFUNC_ERROR : size;
   }
 
-  /// If `on_body` has sent this request, the transfer of its stream advances too, and can end.
+  /// Lets libcurl work on all transfers of the channel. There are two if the `on_body` of a
+  /// stream has sent this request. The stream can end meanwhile, so each outcome goes to its
+  /// own transfer.
   CURLMcode advance() {
     int count = 0;
     const auto code = curl_multi_perform(connections_, &count);

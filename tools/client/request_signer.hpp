@@ -23,8 +23,8 @@ public:
   /// it. `blank_is_missing`: as the gateway is asked to read it (`blank=missing`).
   ///
   /// `node` encrypts the values of encrypted fields, and they are checked before they are
-  /// signed. Errors, only for such contracts: forbidden (`node` must not see a value), damaged
-  /// (it has encrypted something else), refusals, and those of connection.
+  /// signed. Errors: those of connection. For contracts with encrypted fields also forbidden
+  /// (`node` must not see a value), damaged (it has encrypted something else), and refusals.
   result<std::string> sign(connection& node, std::string_view lines,
                            bool blank_is_missing = false);
 

@@ -10,7 +10,7 @@ namespace tallymesh::client {
 class set_builder {
 public:
   /// `expect`: JSON, or empty. False if the set is full, or the row has other fields than the
-  /// first one, nested values or whitespace between its parts. Then nothing changes.
+  /// first one, nested values, or whitespace next to a string. Then nothing changes.
   bool add(std::string_view object, std::string_view expect);
   std::string operation_text(const std::string& id, const table_name& table) const;
 

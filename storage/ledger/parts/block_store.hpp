@@ -36,7 +36,8 @@ public:
                                  std::uint32_t from, std::size_t max_bytes) const;
 
   /// Blocks from `from` up to the highest finalization within the limits. If there is none, up
-  /// to the next finalization above them. Never beyond the end of an epoch (S26).
+  /// to the next finalization above them. A range ends with its epoch (S26). If the closing
+  /// block has no finalization of its own, the later block that proves it is added (S23).
   result<fetched_range> range(block_height from, std::size_t max_blocks,
                               std::size_t max_bytes) const;
 

@@ -78,9 +78,9 @@ public:
 
   /// Erases the content of rows in their changes, newest first, so that each block is rewritten
   /// once for all rows. Ends after the block that exceeds `max_bytes`. Digests stay. Can be
-  /// interrupted and repeated. One thread at a time. Errors: damaged, storage.
-  /// Begins with the results of the operations that have read the rows. Skips the blocks that
-  /// the node lacks, and searches those before them (S41.4).
+  /// interrupted and repeated. Begins with the results of the operations that have read the
+  /// rows. Skips the blocks that the node lacks, and searches those before them (S41.4). One
+  /// thread at a time. Errors: damaged, storage, and see is_archived.
   result<erased_page> erase_histories(std::span<const history_cursor> histories,
                                       std::size_t max_bytes);
   /// Everything that blocks up to this height ordered to erase is erased on this node. A local

@@ -70,7 +70,8 @@ public:
   using ledger_part::ledger_part;
 
   result<stored_row> row(std::string_view table, bytes_view key) const;
-  /// The row as it was after the block at `height`. Reads at most 17 of its changes.
+  /// The row as it was after the block at `height`. Reads at most 17 of its changes. In history
+  /// that was fetched after joining, that number is only an average.
   result<stored_row> row_at(std::string_view table, bytes_view key, block_height height) const;
   /// Rows after `after_key` (empty: from the first one), in key order.
   result<std::vector<table_row>> rows(std::string_view table, bytes_view after_key,
