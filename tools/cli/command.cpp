@@ -136,7 +136,8 @@ void command::option(std::string name, std::string& out, std::string help,
   };
   auto* added = state_->app->add_option_function<std::string>(name, assign, help)
                     ->option_text(with_default("TEXT", out));
-  // Only without a default would an empty value look the same as no option.
+  // We refuse an empty value only if the option has no default, because only then would it look
+  // the same as no option.
   if (out.empty()) added->check(check_not_empty);
   if (environment.empty()) return;
   added->envname(environment)

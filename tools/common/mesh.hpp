@@ -122,7 +122,8 @@ exit_code print_answer(const gateway_options& where, const invocation& args, Ask
 using contracts::encryption::unreadable_cause;
 /// The same for a field of a row in JSON.
 std::string_view unreadable_cause(const json::value& field);
-/// "(encrypted)", "(encrypted: no key)" or "(encrypted: invalid)".
+/// "(encrypted)" if the value is masked or for other readers. Otherwise the text has the cause,
+/// such as "(encrypted: no key)".
 std::string unreadable_text(std::string_view why);
 
 /// Text without quotes, "-" for null, `unreadable_text` for an unreadable value, anything else

@@ -18,7 +18,7 @@ result<void> add_assignments(json::object& arguments, const std::vector<std::str
 /// bad_config, malformed.
 result<json::object> limit_arguments(const std::string& bytes_per_day,
                                      const std::string& gas_per_second);
-/// Such as "500 MiB/day, 1,000 gas/s".
+/// Such as "500.0 MiB/day, 1,000 gas/s".
 std::string limits_text(std::optional<std::int64_t> bytes_per_day,
                         std::optional<std::int64_t> gas_per_second);
 

@@ -17,7 +17,8 @@ namespace tallymesh::tally {
 /// A running tallyd, identified by a handle, which stays valid if the pid is reused.
 class node_process {
 public:
-  /// Nothing if this node is not running.
+  /// Nothing if this node is not running. Nothing, too, if it has no pid file, as under
+  /// systemd, or if we may not signal its process.
   static std::optional<node_process> find(const std::filesystem::path& node_directory);
   /// Starts tallyd in its own session and appends its output to the node's log. `environment`:
   /// additional NAME=VALUE variables. Errors: not_found (no tallyd beside this program),

@@ -188,7 +188,6 @@ std::string ready_message(const node::context& context) {
 
 /// Connects the supervisor with systemd.
 node::host host_of(const node::context& context) {
-
   return {.job_program = program_directory() / "tally-job",
           .listening = [&context] { sd_notify(0, ready_message(context).c_str()); },
           .responsive =

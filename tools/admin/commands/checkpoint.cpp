@@ -65,7 +65,8 @@ std::string checkpoint_refusal(const client::receipt& receipt) {
 }
 
 /// Waits for a certified checkpoint at `height` or above. A later checkpoint counts, too,
-/// because the voters skip ours if the later one begins first.
+/// because a voter confirms only the newest one that it has hashed, so ours may never be
+/// certified.
 result<checkpoint_entry> await_certified(client::connection& client, std::uint64_t height,
                                          std::chrono::seconds timeout) {
   using namespace std::chrono_literals;

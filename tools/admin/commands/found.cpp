@@ -52,7 +52,7 @@ struct founding {
   mesh_plan plan;
   std::vector<membership::invitation> founders{}; ///< in the order of plan.nodes
 
-  /// An entry without a host must agree with an invitation.
+  /// An entry without a host stands for a node, so an invitation must have its name and tier.
   result<void> add_party(const membership::party_entry& entry) {
     if (!entry.host.empty()) return add_hosted_party(plan, entry);
     const auto node = std::ranges::find(plan.nodes, entry.name, &configs::genesis_node::name);
@@ -457,8 +457,9 @@ result<std::string> configure_gateway(const fs::path& directory,
   auto certificate = setting_in(before, "gateway", "tls_certificate");
   const auto listened = configs::endpoint::from_text(setting_in(before, "gateway", "listen"));
   const bool has_link_address = !setting_in(before, "link", "listen").empty();
-  // An earlier call can have written the invitation and then failed. So it counts only if it
-  // has also set link.listen. A loopback address does not need that setting.
+  // `earlier_address` comes from the invitation, but the call that wrote it may have failed
+  // before it configured the gateway. So we take this call for a repetition only if link.listen
+  // is set, too. A loopback address does not need that setting.
   const bool is_repeated =
       own.address == earlier_address && listened && (address.is_loopback() || has_link_address);
 
@@ -468,7 +469,8 @@ result<std::string> configure_gateway(const fs::path& directory,
   } else if (address.is_loopback()) {
     if (has_link_address) set("link", "listen", toml_quoted(own.address));
   } else {
-    // On all addresses, because behind NAT a host does not have the one that others use.
+    // The node listens on all addresses, because a host behind NAT does not have the address
+    // that others use.
     gateway.host = address.host.find(':') != address.host.npos ? "::" : "0.0.0.0";
     set("link", "listen", toml_quoted(configs::endpoint{gateway.host, address.port}.to_text()));
     set("gateway", "hosts", "[" + toml_quoted(address.host) + "]");

@@ -49,7 +49,8 @@ void node_change::note(const char* field, const std::string& content, const std:
 
 void node_change::forget_tokens(const std::string& host, const std::string& party) const {
   if (!options_.where.url.empty() || !is_name(host)) return;
-  std::error_code ignored; // a file that stays has a token that is no longer valid
+  // If a file cannot be removed, that is no error, because its token is no longer valid.
+  std::error_code ignored;
   for (const auto& file : std::filesystem::directory_iterator(
            std::filesystem::path(options_.where.mesh) / host, ignored))
     if (file.path().string().ends_with("@" + party + ".token")) remove(file.path(), ignored);

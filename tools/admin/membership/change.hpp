@@ -31,7 +31,8 @@ struct plan {
 /// Declares --dry-run, --timeout, and the options that choose the voters.
 void declare_voting(command& to, change_options& options);
 
-/// A step returns false if the command ends with it, and has then printed why.
+/// Each step returns true if the command goes on. If it returns false, it has printed why the
+/// command ends, and `code` has the exit code.
 class node_change {
 public:
   node_change(const change_options& options, const invocation& args)
@@ -44,6 +45,7 @@ public:
   /// True if this machine has the tokens of enough voters to decide.
   bool can_decide() const;
 
+  /// Prints the plan. The command ends here if the plan is refused, or with --dry-run.
   /// `encryption` returns what the change means for encrypted fields, one line each.
   bool show_plan(const std::function<plan()>& make,
                  const std::function<std::vector<std::string>()>& encryption = {});
@@ -62,7 +64,8 @@ public:
   /// Removes the saved tokens of a party that has left this host, so that --as finds the new
   /// ones.
   void forget_tokens(const std::string& host, const std::string& party) const;
-  /// `status`: in_force, planned, voting, waiting or refused.
+  /// Prints the result and sets the exit code. Always returns false, so that a step can end
+  /// with `return end(...)`. `status`: in_force, planned, voting, waiting or refused.
   bool end(std::string_view status, const std::string& message);
   exit_code code() const { return code_; }
 

@@ -337,8 +337,8 @@ private:
   /// Whether the node's row in mesh.members has a value in this field. The field `offered` has
   /// the vote key that the node has offered for the next epoch. `rekeyed` is set from the
   /// decision on a new link key until an epoch with a new vote key is sealed. If the row cannot
-  /// be read, the result is true, which is the cautious answer: callers then count a candidate,
-  /// or keep waiting.
+  /// be read, the result is true, so that `add` counts the candidate, and `awaited_for_work`
+  /// keeps waiting.
   bool has_field(const std::string& node, const char* field) {
     const auto row = find_fields(client(), "mesh.members", {node});
     const auto* found = row && *row ? member(**row, field) : nullptr;
@@ -611,7 +611,8 @@ result<std::string> prepare_gateway(const change_options& options, const invitat
   const auto directory = fs::path(options.where.mesh) / own.node;
   const auto address = configs::endpoint::from_text(own.address);
   const auto chosen = static_cast<std::uint16_t>(options.gateway_port);
-  // Only a new node has `next_config`. The gateway of an existing node stays as it is.
+  // Only a directory that `prepare` has created has `next_config`. In the directory of an
+  // existing node, the gateway stays as it is.
   if (!address || !exists(directory / next_config)) return "";
   if (chosen == 0 && (address->is_loopback() || own.address == earlier)) return "";
   return configure_gateway(directory, own, chosen, earlier);

@@ -272,8 +272,8 @@ result<void> stopped_node::install(const recovery::computed_plan& computed,
 
   node::vote_keys keys(config_);
   const auto key = prepared_key_in(plan);
-  // A voter without a prepared key repeats an `accept` that has finished. Its keys must stay,
-  // because they include the only copy of its key of the plan.
+  // If a voter of the plan has no prepared key, this repeats an `accept` that has finished. Its
+  // vote keys must then stay, because they include the only copy of its key of the plan.
   if (key || !plan.terms.next.find(config_.self)) TALLYMESH_CHECK(keys.destroy_all());
   if (key) TALLYMESH_CHECK(keys.add(last_epoch + 1, *key));
 

@@ -30,7 +30,7 @@ public:
 
   const configs::node_config& config() const { return config_; }
 
-  /// As far as its ledger knows.
+  /// Whether the node votes in the last epoch that its ledger has.
   bool is_voter() const { return members().find(config_.self) != nullptr; }
   /// The accepted plan whose vote key the node has and could not use yet. Null if there is
   /// none.
@@ -50,7 +50,8 @@ public:
   /// S30.4: everything that the node needs, except the entry in genesis. Can be repeated.
   result<void> install(const recovery::computed_plan& computed,
                        std::span<const handover> history);
-  /// Call it when genesis has the plan. From then on, the new key exists only with its votes.
+  /// Removes the file `prepared`. Call it when genesis has the plan. The only copy of the new
+  /// key is then among the vote keys, which the node destroys if it loses its votes (S16.2).
   result<void> finish() const;
 
 private:

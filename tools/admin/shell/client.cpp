@@ -37,8 +37,8 @@ struct mesh_client::shared_state {
 
     std::string trouble() const { return failure ? failure->text : "still connecting"; }
   };
-  /// Undecoded answers, decoded when they are read. Limited for each stream and in total: if a
-  /// node sends faster than we read, some are dropped.
+  /// Answers wait as frames, and are decoded when they are read. We limit their number for each
+  /// question, and their bytes in total. If a node sends faster than we read, some are dropped.
   static constexpr std::size_t max_waiting = 64, max_waiting_bytes = 4 * 1024 * 1024;
   struct open_question {
     node_index node = 0;

@@ -32,7 +32,7 @@ public:
   mesh_client& operator=(const mesh_client&) = delete;
 
   bool is_up(node_index node) const;
-  /// Waits until all nodes are connected or have refused, or until the timeout.
+  /// Waits until the link to each node is up or has failed, or until the timeout.
   void wait_for(const std::vector<node_index>& nodes, milliseconds limit) const;
   /// Why a node is not connected, in one line.
   std::string trouble(node_index node) const;
@@ -41,8 +41,8 @@ public:
   /// Changes since the last call, such as "link to hq lost: ..." or "hq is back".
   std::vector<std::string> take_notices();
 
-  /// Errors: unavailable (no connection or timeout), forbidden (refused by the node, with its
-  /// reason).
+  /// Errors: unavailable (no connection or timeout), forbidden (the node has refused, with its
+  /// reason, or its answer is invalid).
   result<value_map> ask(node_index node, introspection::topic about, value_map arguments = {},
                         milliseconds limit = milliseconds(3000));
   /// Asks all nodes in parallel; answers in the same order.

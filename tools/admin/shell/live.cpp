@@ -162,7 +162,7 @@ bool is_named(const value& element, std::string_view name) {
              || from_map<table_report>(*map).table == name);
 }
 
-/// Finds a value such as "consensus.peers.0.up" in an answer.
+/// Finds a value in an answer. `path` does not include the topic, and is like "peers.0.up".
 const value* at_path(const value_map& body, std::string_view path) {
   const value* at = nullptr;
   const value_map* map = &body;

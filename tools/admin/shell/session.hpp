@@ -64,7 +64,7 @@ words split_words(std::string_view line);
 /// Removes `--name VALUE` from the words; nothing if it is missing.
 std::optional<std::string> take_option(words& tokens, std::string_view name);
 bool take_flag(words& tokens, std::string_view name);
-/// Parses "10s", "500ms" or "2min".
+/// Parses "10s", "500ms" or "2min". A number without a unit counts seconds.
 std::optional<std::int64_t> duration_ms(std::string_view text);
 
 bool fail(const std::string& line);
@@ -98,7 +98,7 @@ bool act_log(shell_session&, const words&);
 bool act_fault(shell_session&, const words&);
 
 /// Asks each selected node and prints the answers with `print`, or as a JSON object by node.
-/// False if a node did not answer.
+/// False if a node did not answer, or has refused.
 bool ask_chosen(shell_session& session, introspection::topic about, const value_map& arguments,
                 const std::function<void(node_index, const value_map&)>& print);
 /// The same for the topic of `Report`, and with its type.

@@ -119,7 +119,7 @@ exit_code outcome_of(const shell_session& session) {
   return session.has_found_problems ? exit_code::differs : exit_code::ok;
 }
 
-/// Runs a script from standard input and stops at the first error.
+/// Runs a script from standard input, and stops after the first line in which a command fails.
 exit_code run_script(shell_session& session) {
   for (std::string line; !session.has_quit && std::getline(std::cin, line);)
     if (!run_line(session, line)) return exit_code::failed;

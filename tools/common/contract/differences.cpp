@@ -108,8 +108,9 @@ void compare(difference_list& out, const std::string& subject, const declaration
     if (!after.contains(key)) out.push_back({subject, key.first, key.second, old_value, {}});
   for (const auto& [key, new_value] : after) {
     const auto old_entry = before.find(key);
-    // Each table has all five rights, so a new one would list those that nobody has. But it is
-    // worth a line if a field is hidden from all. Such keys have the name of the field.
+    // Each table declares all five rights. For a new table, we leave out those that nobody has.
+    // But a field that is hidden from everyone is worth a line. We tell the two apart by
+    // `key.second`, which has the name of that field.
     const bool is_unused_right = new_value == "no one" && key.second.empty();
     if (old_entry == before.end() && !is_unused_right)
       out.push_back({subject, key.first, key.second, {}, new_value});

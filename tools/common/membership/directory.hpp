@@ -10,7 +10,8 @@ namespace fs = std::filesystem;
 
 constexpr const char* first_account = "admin";
 
-/// No other call returns them within a minute, also in another process. Errors: unavailable.
+/// Finds free TCP ports, and tries to reserve them for a minute against other calls, also of
+/// other processes. Errors: unavailable.
 result<std::vector<std::uint16_t>> find_free_ports(std::size_t count);
 /// True if a process of this machine listens on the port.
 bool is_listening(std::uint16_t port);

@@ -187,11 +187,10 @@ static result<std::string> verify_epochs(const gateway_options& where,
   return make_error(errc::conflict, wrong + "; ask another node");
 }
 
-/// One entry for each change that has votes, with the nodes that have voted. The table also has
-/// votes that no longer count, because they have expired or their node is no longer a voter.
-/// Votes with different arguments are for different changes.
+/// One entry for each change that has votes, with the nodes that have voted. Votes with
+/// different arguments are for different changes. We leave out the rows of votes that no longer
+/// count, because they have expired or their node is no longer a voter.
 static result<json::array> open_votes(client::connection& client, const overview& now) {
-
   TALLYMESH_TRY(const auto rows, list_table(client, "mesh.node_votes"));
   std::map<std::array<std::string, 3>, json::array> proposals;
   for (const auto& row : rows)
