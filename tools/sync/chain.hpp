@@ -46,7 +46,8 @@ result<std::vector<api::result_line>> submit_lines(client::connection& node, std
                                                    std::size_t count,
                                                    const client::parameters& query);
 
-/// For reports, so that a second process notices the first.
+/// The name of this host. It is part of the location in reports, so that a process notices one
+/// on another host.
 std::string host_name();
 
 /// The height of the node's last block. `is_latest`: a quorum confirms it. All later requests
@@ -103,7 +104,8 @@ result<last_change> last_change_of(client::connection& node, const contracts::ta
                                    std::uint64_t since = UINT64_MAX);
 
 /// R6.3: follows the row that had `key` at the height `since` through its new keys, up to the
-/// height `through`. Empty if it was deleted. An erased row keeps its last key.
+/// height `through`. Empty if it was deleted, or if the key had no row at `since`. An erased
+/// row keeps its last key.
 result<row_key> present_key_of(client::connection& node, const table_binding& binding,
                                row_key key, std::uint64_t since, std::uint64_t through);
 

@@ -63,7 +63,8 @@ result<register_entry> find_register_entry(const settings& file, chain_view& cha
   }
   constexpr std::size_t max_stem_bytes = 58; // leaves room for the number within a name
   std::optional<register_entry> unused;
-  // Among one more name than there are rows, at least one is free, so `unused` gets a value.
+  // We try one more name than there are rows. So at least one is free, and `unused` gets a
+  // value.
   for (std::size_t number = 1; number <= rows.size() + 1; ++number) {
     const auto name = number == 1
                           ? file.name
@@ -239,7 +240,8 @@ result<void> copy_registration::read_orders(chain_view& chain) {
   if (!registration || text_at(*registration, "instance") != instance_)
     return make_error(errc::expired, "the copy " + name_ + " has left the register");
   // While the copy has ended, `confirm` forgets orders without telling the chain. If it is
-  // registered again, these are awaited again. So with a new state, we read as at first.
+  // registered again, these are awaited again. So if the state of the copy has changed, we read
+  // all open orders anew.
   if (state_ != text_at(*registration, "state")) read_through_.reset();
   state_ = text_at(*registration, "state");
   std::map<operation_position, open_erasure> new_erasures;

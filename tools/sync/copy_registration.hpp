@@ -28,13 +28,14 @@ struct erasure_result {
   std::string why{}; ///< if it is kept; certificates show its first 100 bytes
 };
 
-/// What tells the files or topics of a file from others. A database has sync_state::instance.
+/// The instance of a copy in files or topics, which tells it from other copies. A database has
+/// sync_state::instance.
 std::string instance_of_export(const settings& file);
 
 /// Registers the copy for the contracts of the file, if that is needed. It acts as
 /// `administrator`, or else as the file's account or the saved one of its node, if that is an
-/// administrator. Returns a note for the user, which without any has the command for one.
-/// `instance`: empty if the database is not set up.
+/// administrator. Returns a note for the user. If no administrator was found, the note has the
+/// command that one must run. `instance`: empty if the database is not set up.
 result<std::string> register_copy(const settings& file, chain_view& chain,
                                   const std::string& instance,
                                   std::optional<client::http_target> administrator = {});

@@ -30,7 +30,7 @@ result<chain_snapshot> survey_chain(const settings& file, chain_view& chain) {
   return snapshot;
 }
 
-/// `needs_generators`: R7.4 concerns it.
+/// `needs_generators`: also reads the sequences of its serial columns, for R7.4.
 result<local_table> survey_table(local_database& local, const std::string& name,
                                  bool needs_generators) {
   TALLYMESH_TRY(auto table, local.describe(name));
@@ -45,7 +45,7 @@ result<local_table> survey_table(local_database& local, const std::string& name,
 
 result<input_version> survey_version(local_database& local, chain_view& chain) {
   TALLYMESH_CHECK(chain.refresh());
-  // A database that has no cheap way to notice changes of its catalog has an empty query.
+  // The query is empty if the database has no cheap way to notice changes of its catalog.
   const auto query = local.has_topics() ? "" : local.sql().fill("catalog_version");
   TALLYMESH_TRY(auto catalog, query.empty() ? std::vector<std::string>()
                                             : first_column_of(local.session(), query));
@@ -131,8 +131,8 @@ result<std::vector<std::string>> unlisted_tables(const settings& file, local_dat
 result<std::set<std::string>> tables_left_behind(local_database& local,
                                                  const sync_state& state) {
   std::set<std::string> found;
-  // Behind Kafka this does not matter, because certificates always name such a copy as an
-  // exception.
+  // Behind Kafka, we cannot look for such tables. That does no harm, because certificates
+  // always name a copy of the kind "topics" as an exception.
   if (local.has_topics()) return found;
   for (const auto& [name, table] : state.tables) {
     if (table.role != table_role::none || table.chain.empty()) continue;

@@ -362,8 +362,8 @@ result<std::string> next_version_text(std::string source, const contracts::contr
                                       const std::vector<table_draft>& tables) {
   const auto lacks = [&](const std::string& part) { return lost_layout(present, part); };
   const auto version = "version = " + std::to_string(present.version) + ",";
-  // The version of the contract is the last one before the tables. The edits of tables come
-  // after it, so `start` and `at` stay valid.
+  // The last `version = N,` before the tables is that of the contract. The loop changes only
+  // text after it, so `start` and `at` stay valid.
   const auto start = source.find("\n  tables = {\n"), at = source.rfind(version, start);
   if (start == source.npos || at == source.npos)
     return lacks(start == source.npos ? "`tables = {`" : "`" + version + "`");

@@ -251,9 +251,9 @@ struct file_follower {
     }
     if (!table.definition.empty() && (!cause.empty() || table.columns != before.columns))
       table.definition = definition_digest(table, present);
-    // The state has the doubt for which the table was blocked. Without that record, we get the
-    // doubt that the columns raise now. If both the doubt and the definition are others than
-    // the recorded ones, the table was changed again.
+    // The state has the doubt for which the table was blocked. With a copy of the state that
+    // lacks it, we get the doubt that the columns raise now. If both that doubt and the
+    // definition differ from the recorded ones, the table was changed again.
     auto undoubted = recorded;
     undoubted.doubted_columns.clear();
     if (!recorded.doubted_columns.empty() && !reads_log
@@ -312,8 +312,8 @@ draft_changes(const settings& file, const contracts::contract& contract,
     TALLYMESH_TRY(const auto present,
                   local.describe(is_listed ? listed->local : local_name_of(declared)));
     std::erase(new_tables, present.name);
-    // A table that the file knows, and that the database no longer has, was dropped. One that
-    // the file does not know may only never have been here.
+    // A table that the file knows, and that the database no longer has, was dropped. If the
+    // file does not know the table, this database may simply never have had it.
     if (present.columns.empty()
         && (is_listed || std::ranges::count(file.local_tables, present.name) > 0))
       tables.emplace_back(draft_of(declared)).is_dropped = true;

@@ -502,8 +502,8 @@ result<field_draft*> add_field(table_draft& table, const local_table& present,
   type.default_value = default_of(column, type);
   if (choices.counters.has(present.name, column.name)) table.counters.push_back(type.name);
   auto comment = add_label(table, type.name, column.name, column.comment);
-  // If another type is shared as a text, the field no longer shows that type, so a comment
-  // names it.
+  // If a column of another type is shared as a text, its field does not show that type. So the
+  // comment of the field names it.
   const bool is_text_column =
       column.kind == column_kind::text || column.kind == column_kind::padded_text
       || (column.kind == column_kind::dynamic

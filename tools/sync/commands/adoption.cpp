@@ -365,9 +365,9 @@ std::string contract_name_for(local_database& local) {
   return name.empty() ? "shared" : name;
 }
 
-/// `node` always writes. It may write the rows of all owners unless --writers names it. Another
-/// writer may do so if it has no value, and some writer has one. If the readers are limited,
-/// they include all writers.
+/// `node` always writes. It may write the rows of all owners unless --writers names it. A
+/// writer that --writers names may do so if it has no `=VALUE` there, while another writer has
+/// one. If the readers are limited, they include all writers.
 rights_draft rights_of(const adopt_options& options, const std::string& node) {
   rights_draft rights{options.erasers.all(), options.readers.all(), {node}};
   const auto add = [](name_list& names, const std::string& name) {
@@ -529,7 +529,9 @@ std::string invalid_row_text(const table_binding& binding, const row_image& row,
   return (key.empty() ? "a row" : "row " + key) + ": " + why;
 }
 
-/// `secrets`: by column, what its values look like. It lacks those whose names say enough.
+/// Adds to `secrets` the columns whose values look like secrets, each with the kind of secret.
+/// It leaves out columns whose names already suggest private content, because `table_notes`
+/// names these.
 void note_secrets(const table_binding& binding, const row_image& row,
                   std::map<std::string, std::string>& secrets) {
   for (const auto& [name, content] : row.values) {
@@ -884,7 +886,8 @@ result<void> watch_firing_triggers(settings& file, both_sides& sides, const cons
   const auto only_receives = [](const table_settings& table) {
     return table.way == direction::receive;
   };
-  // The first plan only shows which triggers fire. The second one finds its obstacles again.
+  // The first plan only shows which triggers fire. We ignore its obstacles, because the second
+  // plan finds them again.
   findings first;
   TALLYMESH_CHECK(allowed.plan_with(file, sides, first));
   if (std::ranges::any_of(sides.planned.tables, &table_binding::fires_triggers)

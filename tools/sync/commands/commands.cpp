@@ -351,7 +351,8 @@ outcome show_status(const settings& file, std::optional<status> now, const invoc
   TALLYMESH_TRY(auto node, connect_gateway(file));
   auto evidence = observe_process(file, node);
   auto& view = evidence.process;
-  // The node has `run --once` as stopped by now, but we know that it has finished its work.
+  // `run --once` has already reported the state `stopped` to the node. We know more than that:
+  // it has finished its work.
   if (now) view = {process_state::finished, {}, view.head};
   if (file.files || file.writes_kafka()) {
     evidence.sending_lag_ms = 0;
@@ -573,7 +574,8 @@ outcome carry_out(const settings& file, const decision_options& options, decisio
   if (options.is_corrected) return send_corrected(file, options, args);
   TALLYMESH_TRY(auto entries, selection_of(options));
   TALLYMESH_TRY(auto local, local_database::open(file));
-  // The other decisions also work while the node cannot be reached.
+  // Only a discard from the outbox and `--row` need the contracts. All other decisions also
+  // work while the node cannot be reached.
   const bool needs_plan = choice == decision::discard && !file.reads_log();
   std::optional<both_sides> sides;
   if (needs_plan || !options.rows.empty()) {
@@ -740,7 +742,8 @@ struct verify_options {
 };
 
 /// Records a comparison that has found nothing, for a table that cannot be compared. Its open
-/// erasures can no longer be proven either, and so count as kept (R4.9).
+/// erasures can no longer be proven either, and so count as kept (R4.9), unless the row is
+/// known to be deleted or replaced.
 result<void> end_suspicion(local_database& local, const std::string& table) {
   TALLYMESH_CHECK(give_up_erasures(local, table, erasure_stage::present));
   TALLYMESH_CHECK(local.change_table(table, table_events::comparison_began{}));

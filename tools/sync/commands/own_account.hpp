@@ -15,9 +15,10 @@ namespace tallymesh::tally::sync {
 
 class own_account {
 public:
-  /// Does nothing unless `administrator` is one of the node at which `chain` acts. Otherwise,
-  /// `chain` then plans for the account that the file will have. Nothing changes on the chain.
-  /// `new_name`: what to name the account after; empty if the file has one already.
+  /// Does nothing unless `administrator` names an administrator of the party for which `chain`
+  /// acts. Otherwise, `chain` then plans for the account that the file will have. Nothing
+  /// changes on the chain. `new_name`: what to name the account after; empty if the file has
+  /// one already.
   result<void> prepare(const gateway_options& administrator, const std::string& new_name,
                        chain_view& chain);
 

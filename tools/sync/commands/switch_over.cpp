@@ -175,8 +175,8 @@ result<both_sides> reach(const settings& file, milestone goal) {
     if (failures == max_failures) return now.error();
     if (!now) continue;
     if (now->empty()) return sides;
-    // Progress is any change of what is missing. A load can take long without one, and so
-    // counts too.
+    // Progress is any change of what is missing. A load can take long without such a change, so
+    // a process that is loading counts as progress too.
     if (*now != missing || process.state == process_state::loading)
       last_progress = steady::now();
     missing = *now;
@@ -358,9 +358,9 @@ result<void> remove_log(settings file) {
   });
   if (!removed || !file.has_state_file()) return removed;
   TALLYMESH_CHECK(sides.chain.refresh());
-  // The database goes on as another copy, which has its state in it. But that one answers only
-  // for later erasures, and does not know what was shared earlier. If either matters,
-  // certificates must go on naming this one.
+  // The database goes on as a new copy, whose state is in the database itself. The new copy
+  // answers only for later erasures, and does not know what was shared earlier. If either
+  // matters, certificates must go on naming the old copy.
   TALLYMESH_TRY(auto copy, copy_registration::find(file, sides.chain, state.instance));
   if (copy) {
     TALLYMESH_TRY(const bool is_needed, copy->is_needed_by_certificates(sides.chain));
@@ -404,8 +404,8 @@ result<name_list> stop_writing(settings file, const settings& receiver,
 outcome hand_over(const settings& file, const switch_options& options, const invocation& args) {
   TALLYMESH_TRY(auto sides, both_sides::open(file));
   TALLYMESH_TRY(const auto contracts, written_alone(file, sides.chain));
-  // After a hand-over and its vote, we write no contract any more, and the tables are
-  // read-only. Repeating the command then is no error.
+  // After a hand-over and its vote, this database is no longer the writer of any contract, and
+  // the tables are read-only. Repeating the command then is no error.
   if (contracts.empty() && std::ranges::none_of(file.tables, &table_settings::is_read_only))
     return make_error(errc::conflict, "this database is not the only writer of any contract in "
                                           + file.path + ", so it has nothing to hand over");
@@ -476,7 +476,8 @@ result<rehearsal> choose_capture(settings& file, bool has_capture,
   TALLYMESH_TRY(auto rehearsed, rehearsal::of(with_log, options));
   auto& local = rehearsed.sides.local;
   TALLYMESH_TRY(const auto log, local.sql().describe_log(local.session(), slot_name(""), {}));
-  // The plan takes the room for a slot for granted, because the database is set up.
+  // The database is set up, so the plan does not check whether the server has room for a new
+  // slot. We check that here.
   if (const auto why = why_log_is_unusable(log, /*is_set_up=*/false);
       rehearsed.obstacles.empty() && why)
     rehearsed.obstacles.push_back(why->text);

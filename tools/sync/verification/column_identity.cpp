@@ -191,8 +191,8 @@ private:
       ++changes;
       return changes < max_past_changes;
     };
-    // Even if no value needs an explanation, we ask for a row to which nothing was written.
-    // Only its history shows whether it counts among `known_rows_`.
+    // Even if no value needs an explanation, we read the history of a row to which no unsent
+    // change has written. Only that shows whether the row counts among `known_rows_`.
     if (row.written.empty() || find_unwritten() != row.seen.end()) {
       const auto done = each_change(chain_.node, *binding_.declared, key, UINT64_MAX, visit);
       if (!done && !needs_archive(done.error())) return done.error();
@@ -257,8 +257,8 @@ result<void> confirm_definitions(const plan& planned, local_database& local, cha
     const auto& present = binding.table.definition;
     if (!binding.can_expose_columns() || recorded.definition == present) continue;
     TALLYMESH_CHECK(local.settle_definition(binding.table));
-    // Without a record, it has got its first local column only now. A definition that has only
-    // lost its end is no change; see local_table::definition.
+    // If no definition is recorded, the table has only now got its first local column. A
+    // definition that has only lost its end is no change; see local_table::definition.
     const bool is_altered =
         !recorded.definition.empty() && !recorded.definition.starts_with(present);
     std::optional<doubt> column_doubt;

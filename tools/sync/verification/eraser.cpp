@@ -166,7 +166,8 @@ result<eraser::observation> eraser::inspect_row(const erased_row& row,
     if (find(values, shared->field->name) == nullptr)
       put(values, shared->field->name, value_list{true});
   seen.values = row.erased_values(binding, values);
-  // A row that has only a key says something by being there.
+  // If a table shares only its key, the existence of the row is what must be erased. So the key
+  // counts among its values.
   if (row.is_whole() && binding.columns().size() == binding.rules.key.size())
     seen.values = values;
   return seen;
@@ -228,9 +229,9 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
   // Behind Kafka we cannot read the table. A dummy stands for the values that its events show.
   if (plan_.log.is_kafka && trail.has_values) seen.values = value_map{{"", true}};
   const bool is_logged = binding.is_logged(row.local_key);
-  // The local row is not the erased one in these cases, so its values do not matter. After a
-  // delete, that holds only if the outbox or Kafka's events would have shown the row's return.
-  // With the log of a database, we still look at the values of a row under that key.
+  // In the following cases, the local row is not the erased one, so its values do not matter.
+  // After a delete, that holds only if the outbox or Kafka's events would have shown the row's
+  // return. With the log of a database, we still look at the values of a row under that key.
   if (where == whereabouts::elsewhere || row.stage == replaced
       || (row.stage == deleted && (!is_logged || plan_.log.is_kafka)))
     seen.values.reset();
@@ -257,7 +258,8 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
     observations_[row.number] = std::move(seen);
     return false;
   }
-  // A row that is erased as a whole goes also if all its values are blank.
+  // If we may write the table, a row that is erased as a whole is deleted even if all its
+  // values are blank.
   if (has_values || (seen.values && row.is_whole() && may_write)) {
     TALLYMESH_TRY(const bool is_purged, purge_table(row, binding, seen));
     if (!is_purged) return false;

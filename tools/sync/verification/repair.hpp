@@ -34,8 +34,9 @@ repairing::inbox_state inbox_state_in(const text_row& row);
 result<repair> plan_repair(const comparison& compared, side source,
                            const std::set<row_key>& selected, const plan& planned,
                            local_database& local, chain_view& chain);
-/// They are one transaction, so that no reader sees a part of them. Rows without a key follow
-/// in a second one.
+/// Puts the repairs into the inbox, the outbox or tally_held, and marks their tables as
+/// unverified. The repairs are one transaction, so that no reader sees a part of them. Rows
+/// without a key follow in a second one.
 result<void> start_repairs(std::map<const table_binding*, repair> repairs, const plan& planned,
                            local_database& local);
 

@@ -13,13 +13,15 @@
 namespace tallymesh::tally::sync {
 
 /// Compares all rows, also those that are sent from a log. The table then counts as verified,
-/// or as different.
+/// or as different. A suspected table stays unverified while rows are left that no comparison
+/// has reached.
 result<comparison> compare_and_record(const table_binding& binding, const plan& planned,
                                       local_database& local, chain_view& chain,
                                       comparison_options options);
 
-/// The tables that are to be compared now. `retry_ms`: after one has differed, or, if
-/// changes are stuck, has had rows that could not be compared.
+/// The tables that are to be compared now. `retry_ms`: the pause before a table that has
+/// differed is compared again. If changes are stuck, it also applies to a table in which rows
+/// were skipped.
 std::vector<const table_binding*> tables_to_compare(const settings& file, const plan& planned,
                                                     const sync_state& state,
                                                     std::uint64_t retry_ms, bool is_stuck);
@@ -27,8 +29,8 @@ std::vector<const table_binding*> tables_to_compare(const settings& file, const 
 /// Empty if the table can be compared.
 std::string why_incomparable(const table_binding& binding);
 
-/// R4.9: a person accepts the table as it is, so its erasures that are in doubt, or at this
-/// stage, count as kept.
+/// R4.9: a person accepts the table as it is, so its erasures in the stages `open` and `lost`,
+/// and those in `stage`, count as kept.
 result<void> give_up_erasures(local_database& local, const std::string& table,
                               erasure_stage stage);
 

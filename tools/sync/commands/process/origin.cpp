@@ -19,7 +19,8 @@ result<origin_check> origin_check::open(const settings& file, local_database& lo
                                         client::connection& node) {
   origin_check check(file, local, node);
   TALLYMESH_TRY(const auto state, local.state());
-  // The position on the chain names the cluster of Kafka.
+  // Kafka gets a fixed identity here, because the position on the chain already names its
+  // cluster (K1).
   TALLYMESH_TRY(check.here_, file.kafka ? database_identity{"Kafka", "Kafka", {}}
                                         : local.sql().identity(local.session()));
   // "localhost" is another server on each host. Processes that read Kafka share a lock only if
@@ -113,8 +114,8 @@ result<void> origin_check::claim(const std::function<bool()>& is_stopping) {
       last.sender->state = last_sender::activity::running;
     earlier_age_ms = last.age_ms;
     const auto judged = judge(last);
-    // Only a rival under the same name marks this database as a copy. One with another name
-    // shows that by itself at each start.
+    // We store the mark of a copy only if there is a rival and this database still has its
+    // recorded name. If its name has changed, each start sees that without a mark.
     if (judged == origin::copy)
       return last.sender && recorded_.value_or(here_).name == here_.name ? yield_to_rival()
                                                                          : copy_error();

@@ -478,7 +478,8 @@ private:
     TALLYMESH_TRY(newest_plan_, survey_and_plan(file_, local_, chain_));
     next_survey_ =
         version.covers_catalog ? started + 10min : started + 50 * (steady::now() - started);
-    // Only `start` carries out the steps of a plan, so any step needs a new attempt too.
+    // Only `start` carries out the steps of a plan. So a plan with steps needs a new attempt,
+    // even if its version is the same.
     if (newest_plan_.version != plan_.version || !newest_plan_.set_up.empty())
       return make_error(errc::expired, "contracts, rights or tables have changed");
     // R8.4: a role that has lost its right to a shared table must lose that to our tables too.
@@ -686,7 +687,7 @@ result<void> run_continuously(settings file) {
     if (text != last_failure) log_line(text + (code == errc::expired ? "" : "; trying again"));
     last_failure = text;
     // The pause doubles while attempts fail quickly, and begins anew after one that has lasted.
-    // A new plan is no failure, and waits only a tenth of it.
+    // If the attempt has ended only for a new plan, we wait a tenth of the pause.
     pause = steady::now() - started > 2 * max_retry_pause
                 ? 50ms
                 : std::min<std::chrono::milliseconds>(2 * pause, max_retry_pause);

@@ -100,7 +100,8 @@ struct status {
 /// finished entries and copies, which can be many.
 result<status> read_status(local_database& local, const plan* planned, bool with_finished);
 
-/// What the node says about the process. The lags are still unknown.
+/// What the node says about the process. The lags in the result are still unknown. For a file
+/// with Kafka or files, this can wait up to 20 seconds for a fresh report.
 health_evidence observe_process(const settings& file, client::connection& node);
 
 /// For how long the oldest change of `tables` after `height` has been on the chain; 0 if there
