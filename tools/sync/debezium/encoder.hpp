@@ -1,5 +1,5 @@
 // Writes the rows and changes of one table of the chain as Debezium's change events, in JSON
-// with schemas. Pure; any thread.
+// with schemas. It is pure, except that each event has the time of its encoding. Any thread.
 #pragma once
 
 #include "tools/sync/debezium/decoder.hpp"

@@ -524,7 +524,8 @@ void merger::take(partition_state& partition, merged_event& out) {
   out.may_be_repeat = out.may_be_repeat || taken.may_be_repeat;
   out.content = std::move(taken.content);
   // The progress of an event was copied when it was queued, so it lacks what the merge has
-  // found out since. `partition.read` lacks only the last two of these members.
+  // found out since. `partition.read` already has the last TRUNCATE and the snapshot, but it
+  // too needs `origin` and `has_shards`.
   for (auto* progress : {&taken.progress, &partition.read}) {
     progress->last_truncate = partition.read.last_truncate;
     progress->snapshot = partition.read.snapshot;

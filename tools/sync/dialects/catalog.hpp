@@ -79,7 +79,7 @@ struct local_column {
 
 struct local_index {
   std::string name;
-  std::vector<std::string> columns{}; ///< empty for an expression
+  std::vector<std::string> columns{}; ///< an expression has an empty name
   bool is_unique = false;             ///< after each change of a row
   bool is_plain = true;               ///< it is ordered, and has all rows
 };
@@ -139,8 +139,9 @@ struct local_table {
   bool has_shards = false;          ///< K11: its topic has events of several tables
   std::optional<advised_text> failed_precondition{}; ///< why its triggers would miss changes
   std::string fingerprint{}; ///< changes when rows could have changed without a trigger
-  /// R3.1: changes when a column could have taken the name of another one unseen. If it only
-  /// loses its end, nothing has changed. Empty for a table in Kafka.
+  /// R3.1: changes when a column could have taken the name of another one unseen. In SQLite, it
+  /// has a second part until our triggers exist. So if the present text is the beginning of an
+  /// earlier one, that is no change. Empty for a table in Kafka.
   std::string definition{};
   bool hides_truncate = false; ///< it fires no trigger, and does not change `fingerprint`
   bool is_empty = false;       ///< only set where TRUNCATE fires no trigger
@@ -173,7 +174,7 @@ struct foreign_key {
   std::vector<part> parts{};
   action on_delete = action::none, on_update = action::none;
   bool is_deferrable = false;
-  bool matches_full = false; ///< some but not all of its columns must not be NULL
+  bool matches_full = false; ///< MATCH FULL: either all its columns are NULL, or none is
   /// Statements that give us the rights; empty if we have them.
   sql_fragment read_child_grant{}, read_parent_grant{}, lock_parent_grant{};
 

@@ -1,6 +1,6 @@
 // What differs between PostgreSQL, MariaDB, MySQL and SQLite: catalogs, types, literals and
-// triggers. The SQL itself is in ../sql. Only the functions that read the catalog take a
-// session; all others are pure. Any thread.
+// triggers. The SQL itself is in ../sql. Functions that take a session read the catalog or
+// write rows; all others are pure. Any thread.
 //
 // Statements are made of `sql_fragment`s, which a plain text becomes only through the right
 // function: `identifier` for a name, `text` or `parameter` for data, and `quoted` for a

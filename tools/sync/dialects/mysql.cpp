@@ -228,7 +228,8 @@ public:
                        "SELECT and REFERENCES on the whole database"};
     TALLYMESH_TRY(const auto hidden,
                   first_column_of(session, fill("database_with_hidden_constraints")));
-    if (!hidden.empty()) // the lock is for replacing triggers
+    // The grant includes LOCK TABLES, which we need to replace triggers.
+    if (!hidden.empty())
       found.hidden_constraints =
           "the server hides what its foreign keys do; an administrator can run: "
           + grant("references, lock tables", identifier(hidden.front()) + ".*").text();
@@ -814,7 +815,8 @@ std::unique_ptr<dialect> mysql_dialect(database::product product, const std::str
 
 result<std::unique_ptr<dialect>> mysql_dialect(database::session& session) {
   TALLYMESH_TRY(const auto users, rows_of(session, sql_library("mysql").fill("describe_user")));
-  // InnoDB refuses such writes at the isolation level READ COMMITTED.
+  // Our session has the isolation level READ COMMITTED. At that level, InnoDB refuses each
+  // write that the binary log would record as a statement.
   if (users.at(0).is_true("logs_statements"))
     return make_error(errc::bad_config,
                       "the server has binlog_format = STATEMENT; set it to ROW or MIXED");

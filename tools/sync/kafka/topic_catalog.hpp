@@ -24,8 +24,10 @@ public:
   /// events Kafka has deleted.
   void start_survey(const std::string& remembered);
   std::string to_text() const;
-  /// For the reader of the events. Without one, only a survey finds a new schema.
+  /// The reader of the events calls this when it starts, and when it meets a new schema or
+  /// shard.
   void note_new_schema() { ++schemas_seen_; }
+  /// Whether a reader has called `note_new_schema`. Otherwise only a survey finds a new schema.
   bool is_followed() const { return schemas_seen_ > 0; }
 
   /// Empty if there is no such topic.

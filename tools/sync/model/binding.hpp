@@ -85,8 +85,8 @@ struct table_binding {
   /// The same from typed cells. `cell_of` returns nothing if the column is not there.
   row_image read_cells(
       const std::function<std::optional<database::cell>(const field_binding&)>& cell_of) const;
-  /// The values of a row of the chain that have a column, with null for missing ones. Those
-  /// that the account cannot read are left out.
+  /// The values of `fields` in a row of the chain, with null for missing ones. Those that the
+  /// account cannot read are left out.
   value_map project(const value_map& row) const;
   /// Whether it shares an encrypted field of which the account's node is a reader.
   bool needs_decrypting() const;

@@ -166,9 +166,10 @@ bool has_recorded_ids(const local_table& present, const recorded_catalog& before
 
 /// PostgreSQL gives each column an id, which is proof as long as the table is the same one.
 /// Otherwise we have only the names and their order, and must tell from them what has happened.
-/// New columns are harmless, and so is the loss of a shared one unless it may be among them.
-/// But if a local column has gone, it may have taken a shared name, and if the order has
-/// changed, or a shared name is further back than before, two may have swapped their names.
+/// New columns are harmless. So is the loss of a shared one, unless there is a new column,
+/// which can be the same under another name. If a local column has gone, it may have taken a
+/// shared name. If the order has changed, or a shared name is further back than before, two
+/// columns may have swapped their names.
 std::string why_columns_are_doubted(const table_settings& table, const local_table& present,
                                     const contracts::table& declared,
                                     const table_state& state) {

@@ -9,7 +9,8 @@ namespace {
 /// How many local rows have had a key.
 struct key_history {
   std::int64_t rows_now = 0;
-  /// By number of an unfinished entry: how many rows it has given the key; -1 if it took one.
+  /// By number of an unfinished entry: 1 if it has given the key to a row, and -1 if it has
+  /// taken it from one.
   std::map<std::uint64_t, int> changes;
 
   /// How many rows had the key before the entry `first`, or after the entry `last`, whichever

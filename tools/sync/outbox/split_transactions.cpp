@@ -6,7 +6,9 @@ result<std::vector<end_mark>> split_transactions::marks() {
   if (marks_) return *marks_;
   TALLYMESH_TRY(const auto rows, local_.select("unsent_end_marks"));
   marks_.emplace();
-  for (const auto& row : rows) // after a recovery of the mesh, the reason is that of an outcome
+  // The column `reason` has the stage. But a recovery of the mesh can set a mark back that was
+  // sent, and that one still has the reason of its outcome. Its transaction has started.
+  for (const auto& row : rows)
     marks_->push_back({row.number("number"), row.number("last_part"), row["name"],
                        enum_named<sending::split_stage>(row["reason"])
                            .value_or(sending::split_stage::started),
