@@ -48,8 +48,9 @@ struct differing_row {
   bool is_named = false; ///< a person has asked for this very row
 };
 
-/// `none`, `write` or `remove`. R1.2: a row that only the database has stays, unless the chain
-/// has deleted it. R1.3: not in a mirror.
+/// For a repair that treats the chain as correct. Returns `none`, `write` or `remove`. A row
+/// that only the database has stays, unless the chain has deleted or erased it (R1.2). A mirror
+/// loses such a row in any case (R1.3).
 remedy remedy_from_chain(const differing_row& row, bool is_mirror);
 /// For a repair that treats the database as correct. It brings no erased row back, and deletes
 /// none of another writer. It also leaves a row alone while the inbox has a change for it. But
@@ -119,8 +120,9 @@ private:
   bool first_waits_ = false; ///< on the chain, for its key
 };
 
-/// `first`: any row of the circle. A `path` is cut open at it, which is allowed if a person has
-/// agreed, or the chain has lost that row anyway.
+/// `first`: any row of the circle. Returns `path` if the circle is to be cut open at that row.
+/// This happens if the chain has lost the row anyway, or if the circle does not fit into one
+/// operation and a person has agreed.
 move_order::shape shape_of_circle(const streaming::held_row& first, bool fits_one_operation,
                                   bool is_on_chain);
 

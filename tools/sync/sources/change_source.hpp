@@ -15,7 +15,8 @@ public:
   virtual ~transaction_sink() = default;
 
   virtual result<void> add(streaming::logged_change change) = 0;
-  /// Ends the transaction of the changes that were added. `end` has all but these.
+  /// Ends the transaction of the changes that were added. `end` describes that transaction, but
+  /// has no `changes`.
   virtual result<void> commit(streaming::transaction end) = 0;
   /// The source must stop adding.
   virtual bool is_full() const = 0;
@@ -42,17 +43,18 @@ public:
     streaming::positions on_chain{}; ///< empty if nothing was sent yet
     bool is_in_transaction = false; ///< the next commit ends a transaction that has parts there
     bool has_lost_rows = false;     ///< L6: nobody knows any more which rows were held
-    /// Then: where it was before they were held, unless the node has archived that.
+    /// With `has_lost_rows`: the positions before these rows were held, unless the node has
+    /// archived them.
     std::optional<streaming::positions> before_lost_rows{};
-    std::uint64_t lost_since = 0; ///< the height at which it was there
+    std::uint64_t lost_since = 0; ///< the height of these positions
   };
   /// Returns the number of its streams. Errors: also bad_config, if a person must promote it.
   virtual result<std::size_t> open(const start& known_start) = 0;
 
   // --- Transactions
 
-  /// Yields what has arrived, and does not wait. The result says whether it has read anything,
-  /// and what it has lacked for a while.
+  /// Yields what has arrived, and does not wait. In the result, `has_progress` says that there
+  /// can be more to read at once, and `delay` what the source is waiting for.
   virtual result<sending::end_round> read(transaction_sink& sink) = 0;
   /// Why the transactions that it has yielded may not be sent yet. Empty if they may.
   virtual result<std::string> obstacle() { return std::string(); }

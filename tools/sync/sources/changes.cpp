@@ -83,8 +83,9 @@ logged_change delete_of(const table_binding& binding, const row_key& key,
       .size_bytes = 24 + key.hex.size()};
   if (!may_delete(*binding.declared, binding.account.actor(), row))
     change.problem = forbidden_row(binding);
-  if (binding.table.is_partitioned)
-    change.request.expect = "not_erased"; // the row may only move
+  // L7: the log shows a row that moves to another partition as a delete and an insert. If the
+  // chain has erased that row, the delete must fail, so that the insert is held back too.
+  if (binding.table.is_partitioned) change.request.expect = "not_erased";
   return change;
 }
 

@@ -23,7 +23,8 @@ std::optional<std::uint64_t> height_in_text(const std::string& text) {
   return text.empty() ? std::nullopt : std::optional(number_in(text));
 }
 
-/// As one word. Only the last version of a row has columns of its own.
+/// Packs a version into one word. tally_held has columns only for the last version of a row, so
+/// earlier and deleted ones are stored in this form.
 std::string version_text(const row_version& version) {
   return packed_text(
       {{"columns", version.columns},

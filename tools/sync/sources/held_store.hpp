@@ -23,7 +23,8 @@
 
 namespace tallymesh::tally::sync {
 
-/// Its values are to be read from the database, because a comparison has found it.
+/// The reason of a held row that a comparison has found to differ. No event has its values, so
+/// they are read from the database.
 inline const std::string compared_reason = "compared";
 /// The digest while no row is held.
 inline const std::string nothing_held = "-";
@@ -58,11 +59,13 @@ public:
   /// Can be repeated for one operation. `height`: of the chain now. Returns the staged digest.
   result<std::string> stage(const streaming::held_update& update, std::uint64_t operation,
                             std::uint64_t height);
-  /// `height`: the chain has the operation, and none of a later repair.
+  /// `height`: one at which the chain has the operation, but no operation of a later repair. It
+  /// becomes the `moved_since` of the rows that have got a new key.
   result<void> keep_staged(std::uint64_t height);
   result<void> drop_staged();
-  /// L6: gives up its rows, which are those of another position. `has_lost_rows`: it matches no
-  /// position until an update is kept.
+  /// L6: gives up the rows, because they are those of another position. With `has_lost_rows`,
+  /// the rows that are marked as erased stay, and the table matches no position until an update
+  /// is kept.
   result<void> start_over(bool has_lost_rows);
 
   /// L6: makes a table unverified because of something that the log lacks. Only our state

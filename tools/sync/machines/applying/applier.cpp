@@ -577,7 +577,7 @@ void applier::follow_removal(task& row, const row_change& later) {
   left.change.status = inbox_status::waiting;
 }
 
-/// R6.9: it can be the same row again.
+/// R6.9: an insert can bring back the row that an earlier change has deleted under this key.
 void applier::follow_insert(task& row, const row_change& later) {
   auto& change = row.change;
   const auto deleted = std::exchange(row.last_deleted, std::nullopt);
@@ -651,7 +651,9 @@ void applier::on(rows_fetched answer) {
     auto& row = batch_.tasks.at(key);
     row.fetched = std::move(fetched);
     row.is_inserted_again = answer.inserted_again.contains(key);
-    // R1.2: the row has come back while its delete waited, and the account could not see that.
+    // R1.2: a delete that has waited is not applied if the chain has a row under its key again,
+    // or if the history does not prove the delete (`needs_proof_of_delete`). The row catches up
+    // with the chain instead.
     if ((row.change.is_delete() && row.fetched.state == chain_row::presence::present)
         || (needs_proof_of_delete(row) && row.fetched.state == chain_row::presence::unknown)) {
       row.change.was_erased = row.change.action == change_action::erase;
@@ -1101,7 +1103,8 @@ void applier::hold(task& row, inbox_status status, std::string problem) {
       && !row.change.removes_row())
     status = inbox_status::waiting;
   row.held = status;
-  // A person has agreed to lose the rows that depended on it then, not those that come later.
+  // A person has agreed to lose the rows that referred to this one at the time of the decision.
+  // Others can come while the delete waits, so the consent ends with a failed cascade.
   if (status == inbox_status::referenced && row.change.confirmed == consent::cascade)
     row.change.confirmed = consent::failed_cascade;
   else if (row.change.confirmed == consent::failed_cascade

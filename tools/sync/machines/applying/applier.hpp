@@ -206,7 +206,7 @@ struct commit {
   std::size_t written = 0;   ///< rows
   /// The batch had too many violations. What it has held is to be tried one group at a time.
   bool has_untried = false;
-  bool has_erased = false; ///< a row, which may have been in the way of others
+  bool has_erased = false; ///< an erased row may have been in the way of waiting ones
 };
 
 using effect = std::variant<read_inbox, fetch_rows, lock_rows, write_rows, roll_back, commit>;

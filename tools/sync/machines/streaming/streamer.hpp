@@ -44,7 +44,8 @@ struct summary {
   bool may_double_keys = false; ///< R6.5: a row leaves a deferred key after another has got one
 
   void add(const logged_change& change);
-  /// By table, the rows that it loses. The delete limiter must know whether any are left.
+  /// The tables that lose at least `min_emptying_deletes` rows, with the number of lost rows.
+  /// The delete limiter must know whether these tables have any rows left.
   std::map<std::string, std::uint64_t> large_losses() const;
 };
 
@@ -59,7 +60,8 @@ struct operation {
 
 struct options {
   std::uint64_t max_deletes = 0;
-  /// An operation has room for them beside its positions and an end mark.
+  /// `max_changes` and `max_bytes` leave room in an operation for the main position and an end
+  /// mark. `max_operations` is for one round.
   std::size_t max_changes = 998, max_bytes = 200 * 1024, max_operations = 16;
 };
 

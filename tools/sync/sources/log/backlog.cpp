@@ -34,7 +34,7 @@ result<void> log_backlog::read(chain_view& chain, std::uint64_t height,
   if (!position || !slot.lsn || *slot.lsn > position->lsn
       || position->source.publications != plan_.log.version)
     return gap_in_log();
-  // An asynchronous commit can be decoded only once it is on disk. We call this only for that.
+  // An asynchronous commit can be decoded only once it is on disk, so we flush the log first.
   TALLYMESH_CHECK(flush_log(local_));
   change_reader reader(plan_);
   pgoutput::begin transaction;

@@ -572,7 +572,7 @@ result<chain_row> sender_driver::newest_row(const row_key& key,
   if (declared == nullptr) return chain_row();
   TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *declared, key));
   chain_row row{.state = last.state, .is_of_this_account = last.author == chain_.self.account};
-  // The history shows an erasure only a little after its order.
+  // For a short time after the order of an erasure, the history still shows a plain delete.
   if (last.state == chain_row::presence::deleted && being_erased.contains(key))
     row.state = chain_row::presence::erased;
   if (last.state != chain_row::presence::present) return row;

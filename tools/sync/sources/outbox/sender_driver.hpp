@@ -79,7 +79,8 @@ private:
   const std::string instance_;
   split_transactions splits_;
   delete_limiter deletes_; ///< as it is stored
-  /// By id, for operations without an outcome whose entries were already old at that time.
+  /// E5: by id, when this process has first sent an operation that has no outcome yet. It has
+  /// only those whose entries were already old then; see `may_be_forgotten`.
   std::map<std::string, std::uint64_t> first_sent_ms_;
   std::set<row_key> refused_rows_; ///< see persist::anonymised; until the next round
   // Of this round:

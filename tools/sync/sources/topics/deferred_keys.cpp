@@ -67,7 +67,8 @@ result<bool> deferred_keys::follow(const table_binding& binding, const debezium:
   if (event.is_before_whole || *former == occupant::old_row)
     change.old_image = streaming::image_digest(old_row.values);
 
-  // An update has an old row only if the key can be deferred.
+  // Notes the keys that get a second version of a row at this commit time. An update counts
+  // only if it has an old row, which it never has in a database that cannot defer keys.
   const auto key = short_hash_of(change.key);
   const bool takes_key = change.is_insert || !change.old_key.empty();
   const bool is_rewritten =
