@@ -25,7 +25,7 @@ sql_fragment add_column(const dialect& sql, const local_table& table,
 struct remedies {
   std::vector<std::string> obstacles{};
   statements changes{};   ///< a migration that makes the same change still works after them
-  statements additions{}; ///< it would fail (R3.4)
+  statements additions{}; ///< a migration that adds the same would fail after them (R3.4)
 
   /// Those of `obstacles` that concern the type of a column.
   std::vector<std::string> narrow_columns{};
@@ -37,12 +37,12 @@ struct remedies {
   statements script(const dialect& sql, bool with_additions) const;
 };
 
-/// An insert without it fails.
+/// Whether an insert fails if it leaves out the column.
 bool needs_value(const local_column& column);
 
 /// In the order of the chain's key.
 std::vector<std::string> key_columns(const table_binding& binding);
-/// Whether an index of the table begins with one of them.
+/// Whether a plain index of the table begins with one of the key columns.
 bool has_index_on_key(const table_binding& binding);
 
 /// For the fields of `binding`. Also makes `binding.table` what it will be.

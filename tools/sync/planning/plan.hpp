@@ -109,7 +109,7 @@ struct plan {
       with_load; ///< changes of mirrors, in the transaction that fills them
   std::vector<set_up_step> after_load; ///< indexes and comments
 
-  statements emptied; ///< for the mirrors that cannot follow the chain, in that transaction too
+  statements emptied; ///< each load runs these, to empty mirrors that cannot follow the chain
 
   bool acts_as_replica = false; ///< triggers and foreign keys are off while changes are applied
   std::vector<application_trigger> enabled_triggers; ///< see dialect::enable_triggers
@@ -131,7 +131,8 @@ struct plan {
   /// Several local tables can send to one table of the chain. This is the first of them.
   const table_binding* sender_of(std::string_view chain) const;
   bool reads_log() const { return !log.slot.empty(); }
-  /// Whether something is in the way of the whole database.
+  /// Whether a grant is missing, or a problem concerns the whole database. After the set-up, a
+  /// continuous `run` goes on in spite of such a problem, but not without the grant.
   bool is_stopped() const {
     return !grants.empty() || std::ranges::count(problems, "", &problem::table) > 0;
   }
@@ -153,7 +154,9 @@ sql_fragment load_order(const dialect& sql, const table_binding& binding);
 /// same rank.
 std::vector<const table_binding*> parents_first(std::vector<const table_binding*> tables);
 
-/// All steps of the plan, for the client program of the database. Errors: bad_config.
+/// The grants and steps of the plan, for the client program of the database. It leaves out the
+/// steps that read the application's rows, and those for a file of the state. Errors:
+/// bad_config.
 result<std::string> script_of(const dialect& sql, const plan& planned);
 
 } // namespace tallymesh::tally::sync

@@ -452,7 +452,8 @@ std::string readable_part(const contracts::table& declared) {
   return text;
 }
 
-/// D3. Without these scopes the rows still arrive, so no table is stopped.
+/// D3: reports the scopes that the account lacks to acknowledge deliveries. The rows arrive
+/// without them, so the problems name no table, and block none.
 void check_acknowledging(plan& planned) {
   std::set<std::string> causes;
   for (const auto& binding : planned.tables) {

@@ -7,8 +7,8 @@
 //
 // The order of the steps matters. Triggers are created before the initial load reads the rows,
 // because a change in between would be in neither. A problem of one table blocks that table and
-// the transactions that touch it, while the others go on (R2.9). Only the first set-up does not
-// begin while there is any problem.
+// the transactions that touch it, while the others go on (R2.9). The first set-up is the
+// exception: it begins only when there is no problem at all.
 #pragma once
 
 #include "tools/sync/planning/plan.hpp"

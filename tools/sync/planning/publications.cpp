@@ -23,7 +23,7 @@ bool is_publishable(const plan_builder& builder, const table_binding& binding) {
          && builder.input.catalog.log.tables.contains(binding.table.sql_name);
 }
 
-/// Whether the application could not update or delete its rows while it is published.
+/// Whether the server would refuse updates and deletes of the table while it is published.
 bool would_refuse_writes(const log_catalog::table& table) {
   return table.has_virtual_identity
          || std::ranges::any_of(table.identities, &std::vector<std::string>::empty);

@@ -9,7 +9,7 @@ namespace tallymesh::tally::sync {
 inline constexpr std::size_t max_exported_problem_bytes = 1000;
 
 struct export_options {
-  bool is_once = false; ///< ends when the files have the blocks that were final at the start
+  bool is_once = false; ///< ends when the target has the blocks that were final at the start
   std::function<bool()> is_stopping, has_file_changed;
   std::function<void()> on_started;
   std::function<void(const std::string&)> log;

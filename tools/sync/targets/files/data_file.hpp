@@ -21,8 +21,8 @@ struct data_file {
 /// Nothing if `data_file_name` does not make this name.
 std::optional<data_file> parse_data_file_name(std::string_view name);
 
-/// F6: of the file with the changes that this recovery, counted from 1, has taken from a data
-/// file. Query engines skip it.
+/// F6: names the file for the changes that a recovery has taken from the data file that begins
+/// at `first`. Recoveries are counted from 1. Query engines skip this file.
 std::string lost_file_name(std::size_t recovery, event_place first);
 inline const std::string lost_folder = "_lost/";
 

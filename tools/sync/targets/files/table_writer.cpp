@@ -125,8 +125,8 @@ result<std::string> table_writer::open(const client::session& session,
     }
   }
   const auto reason = stored ? reason_to_reload(*stored) : "";
-  // Otherwise `next_` stays at the first block and counts no files, so the loop below removes
-  // all.
+  // Without a manifest that we can continue, `next_` stays at the first block and counts no
+  // files. The loop below then removes all of them.
   if (stored && reason.empty()) next_ = *stored;
   next_.recoveries = session.recoveries.size();
   next_.chain = session.chain;

@@ -57,7 +57,7 @@ public:
                            const std::vector<std::string>& names);
 
   std::set<std::string> tables() const override { return {table_}; }
-  /// It includes the buffer.
+  /// The cursor is past the buffered events, although these are not committed yet.
   feed_cursor cursor() const override { return {next_.cursor, next_.height}; }
   /// Only buffers them.
   result<void> take(std::span<const chain_event> events, const feed_cursor& end) override;

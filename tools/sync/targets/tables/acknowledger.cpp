@@ -66,7 +66,7 @@ result<bool> acknowledger::handle_page(heights applied) {
     const auto height = binding->settings.is_mirror() ? applied.of_mirrors : applied.of_others;
     // The database has not applied this block yet, and later deliveries are no older. So we
     // stop here, and begin with this delivery next time.
-    if (std::cmp_greater(delivery.height, height)) { // the later ones are no older
+    if (std::cmp_greater(delivery.height, height)) {
       reached = delivery.number - 1;
       break;
     }

@@ -168,8 +168,9 @@ private:
   std::string position_; ///< of the last event that is applied. It is behind both heights while
                          ///< a history is filled
   /// E3: operations of our outbox whose entries may still lack their outcome, with the height
-  /// at which the chain has executed them. It is 0 for those that were sent before our start,
-  /// because we cannot tell. No other such operation is in a block up to the cursor.
+  /// at which the chain has executed them. The height is 0 for those that were sent before our
+  /// start, because we cannot tell it. An operation that lacks its outcome and is not listed
+  /// here is in no block up to the cursor.
   std::map<std::string, std::uint64_t> in_flight_;
   bool has_untried_ = false; ///< see applying::commit
   clock::time_point next_waiting_, next_retry_, last_sign_of_life_ = clock::now();

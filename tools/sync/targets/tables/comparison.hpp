@@ -43,7 +43,8 @@ struct comparison {
 struct comparison_options {
   bool with_held = false; ///< also compares rows that wait for a person in the inbox
   bool accepts = false;   ///< the differences that it finds are not reported any more
-  /// Gets the number of rows so far. Returns false to stop, with the error expired.
+  /// Must be set. Gets the number of rows so far. Returns false to stop, with the error
+  /// expired.
   std::function<bool(std::uint64_t)> report{};
   logged_table* log = nullptr; ///< null leaves out the rows that are sent from a log
 };

@@ -168,8 +168,8 @@ result<void> applier_driver::load_mirror(const table_binding& binding,
   return {};
 }
 
-/// R1.6: a snapshot lacks them. They come from the node and not from the old mirror, so that
-/// present rights and erasures apply.
+/// R1.6: a snapshot lacks retired rows, but a mirror that is loaded again must keep them. They
+/// come from the node and not from the old mirror, so that present rights and erasures apply.
 result<void> applier_driver::load_retired_rows(const table_binding& binding,
                                                std::uint64_t since,
                                                std::uint64_t snapshot_height,

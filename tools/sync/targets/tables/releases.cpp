@@ -171,14 +171,15 @@ struct applier_driver::paged_release {
   std::vector<row_change> causes; ///< of the last pass, at most max_interdependent_rows
 };
 
-/// Whether one row leaves the key of these rows of the inbox, another arrives, and that is all.
+/// `stored`: the rows of the inbox for one key, to which a row moves. Returns whether the only
+/// other change is that the former row moves away from this key.
 static bool only_moves(const std::vector<text_row>& stored) {
   const auto& row = stored.front();
   return stored.size() == 1 && row["action"] == name_of(change_action::refresh)
          && row.is_true("has_left") && !row.is_true("was_erased");
 }
 
-/// Returns whether all its rows are applied.
+/// Returns whether all rows of the page are applied.
 result<bool> applier_driver::apply_page_of_group(applying::batch_received page,
                                                  paged_release& progress) {
   auto settings = at_cursor();

@@ -455,7 +455,8 @@ result<void> replica::keep(std::span<const undo_copy> copies) {
       rows);
 }
 
-/// Where the database does not check the key, the parent must not go before the commit.
+/// While foreign keys are off, nothing keeps another session from deleting a parent that we
+/// have found. So the query that finds it also locks it until our commit.
 sql_fragment replica::parent_lock() const {
   return skips_foreign_keys_ ? local.sql().fill("lock_parent") : "";
 }
@@ -543,7 +544,8 @@ result<std::uint64_t> replica::count_children(const foreign_key& key,
   return count;
 }
 
-/// By a join, because the columns can differ in type and collation.
+/// The children are found by a join with the parent, because the columns of the two can differ
+/// in type and collation.
 result<replica::referrers>
 replica::referrers_of(const foreign_key& key, const local_table& parent, const exact_row& row) {
   const auto& sql = local.sql();

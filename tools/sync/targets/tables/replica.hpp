@@ -68,24 +68,25 @@ public:
   result<void> begin_page();
   result<void> end_page(bool is_kept);
   /// A write can need more than its own row: a parent, a child, or a unique value. Most such
-  /// locks end soon, so it waits for them. But a wait that runs out has delayed all other rows,
-  /// so for a while none follows. Within `work`, a lock fails only its `attempt`.
+  /// locks end soon, so the write waits for them. But a wait that runs out has delayed all
+  /// other rows, so after it no write waits for a while. Within `work`, a lock fails only the
+  /// `attempt` that meets it.
   result<void> with_limited_waits(const std::function<result<void>()>& work);
   /// Like local_database::attempt. The cause of a failure is `locked` or `rejected`.
   result<std::optional<applying::violation>> attempt(const std::function<result<void>()>& work);
   /// Whether another session keeps us from writing any of its rows, as for ALTER TABLE.
   result<bool> is_locked(const table_binding& binding);
   bool may_wait() const { return clock::now() >= next_wait_; }
-  /// Of the waits that have run out since the last call.
+  /// The time spent in waits for locks that have run out since the last call.
   clock::duration take_lost_time() { return std::exchange(lost_time_, {}); }
   /// The plan can be some seconds old, and a delete must know all columns and foreign keys.
   result<void> read_catalog(const std::set<const table_binding*>& tables);
-  /// A table that is not shared.
+  /// Reads the catalog of a table, shared or not, at most once in each transaction.
   result<const local_table*> describe(const std::string& name);
   const local_table& table_of(const table_binding& binding) const;
   const std::vector<foreign_key>& foreign_keys() const { return keys_; }
-  /// Reads them again if they have changed. `is_needed`: also where the database cannot tell
-  /// quickly.
+  /// Reads the foreign keys again if they have changed. If the database has no quick query for
+  /// that, they are read only if `is_needed`.
   result<void> refresh_foreign_keys(bool is_needed);
   /// R2.1. Errors: also expired, if the table's triggers are no longer those of the plan.
   result<void> check_triggers(const table_binding& binding);

@@ -855,8 +855,9 @@ private:
       TALLYMESH_CHECK(writer->add(row->key, *row->values));
     }
     TALLYMESH_TRY(auto stored, writer->finish());
-    // Otherwise they are read back: a trigger or a foreign key can still change them, and no
-    // index keeps a second row from taking a declared key (R7.10).
+    // The returned rows usually spare us a second read. We cannot rely on them if a trigger or
+    // a foreign key can still change the rows. Nor can we with a declared key, because no index
+    // keeps a second row from taking it (R7.10).
     if (is_independent(*first.binding) && !first.binding->rules.has_declared_key)
       written_rows_.merge(stored);
     return true;

@@ -3,8 +3,8 @@
 //
 // Since the chain does not get the restored rows, the application's tables that have them
 // become unverified. If a new row has the key of a deleted one, it keeps its shared columns,
-// and gets only the local ones of the copy. What a restore overwrites is copied to tally_undo
-// too.
+// and gets only the local ones of the copy. The values that a restore overwrites, except
+// NULL, are copied to tally_undo too.
 #pragma once
 
 #include "tools/sync/targets/tables/replica.hpp"

@@ -30,7 +30,8 @@ struct cursor_record {
 };
 BOOST_DESCRIBE_STRUCT(cursor_record, (), (format, owner, recoveries, topics))
 
-/// The id of its transactions, and the header of its records.
+/// Names this synchronisation in Kafka. It is the producer's transactional id, and each record
+/// has it in a header.
 std::string owner_of(const settings& file, const client::session& self) {
   return "tallymesh-" + self.chain.substr(0, 16) + "-" + self.account + "-" + file.name;
 }
@@ -336,9 +337,10 @@ private:
       if (!reason.empty()) options_.log("a new snapshot of " + table.chain + ": " + reason);
       if (cursor.table != table.chain || !reason.empty()) cursor.restart();
       cursor.table = table.chain;
-      // `run` has stopped already if the recovery has lost changes above this height. So the
-      // cursor only has to go back, and the topic needs no new snapshot.
-      if (recovery_ && cursor.height > recovery_->kept_height) { // these blocks were empty
+      // If the recovery has lost changes, `run` has stopped already for a topic above the kept
+      // height. So here the lost blocks were empty: the cursor only has to go back, and the
+      // topic needs no new snapshot.
+      if (recovery_ && cursor.height > recovery_->kept_height) {
         cursor.height = recovery_->kept_height;
         if (!cursor.event_id.empty()) cursor.event_id = id_after(chain_.self, cursor.height);
       }
