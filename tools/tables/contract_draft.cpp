@@ -34,8 +34,7 @@ struct number_profile {
 
   void add(const named_cell& cell) {
     if (!fits) return;
-    // A typed number always has a decimal point, whatever notation the texts of its column
-    // have.
+    // A typed number never has a decimal comma, even if the texts of its column do.
     const bool has_comma = decimal_comma && cell.type != text::cell_type::number;
     const auto read = configs::read_value(
         {.as = configs::reading_as::number, .decimal_comma = has_comma}, cell.text);

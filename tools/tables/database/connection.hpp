@@ -16,13 +16,14 @@ struct cell {
   std::string text;
 };
 
-/// A read-only session whose time zone is UTC.
+/// A read-only session. Its time zone is UTC, except with ODBC, where we do not set it.
 class connection {
 public:
   virtual ~connection() = default;
 
   /// Starts one statement, once for each connection, and returns the names of its columns. A
-  /// statement without columns is not run. Errors: bad_config, unavailable.
+  /// statement without columns is refused. With ODBC it may have run by then, and is rolled
+  /// back. Errors: bad_config, unavailable.
   virtual result<std::vector<std::string>> query(const std::string& sql) = 0;
   /// Streams the rows; `row` has a cell for each column. False after the last row. Errors:
   /// unavailable.

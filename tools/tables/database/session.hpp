@@ -39,7 +39,9 @@ public:
   virtual ~session() = default;
   virtual product kind() const = 0;
 
-  /// Runs one statement, and streams its rows. Returns the number of rows that it has written.
+  /// Runs one statement, and streams its rows. For INSERT, UPDATE and DELETE, it returns the
+  /// number of rows that were written; MariaDB and MySQL do not count those that an UPDATE
+  /// leaves as they were. For other statements, the number differs between the databases.
   virtual result<std::uint64_t> execute(const sql_fragment& sql,
                                         const row_visitor& visit = {}) = 0;
   /// Runs the statements up to the first error, in one round trip if the database can.
@@ -55,7 +57,8 @@ public:
 result<std::unique_ptr<session>> open_session(std::string_view target,
                                               const std::string& password);
 
-/// The content of the file, or with an empty name TALLY_DB_PASSWORD. Errors: not_found.
+/// The content of the file, or with an empty name TALLY_DB_PASSWORD. Errors: not_found,
+/// bad_config, too_large.
 result<std::string> password_in(const std::string& file);
 
 } // namespace tallymesh::tally::database

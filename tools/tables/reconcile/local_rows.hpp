@@ -1,4 +1,4 @@
-// The hashes of a user's own rows: 40 bytes for each. Pure; one thread.
+// The hashes of a user's own rows: 32 bytes for each. Pure; one thread.
 //
 // Neither keys nor values are kept. Each row has its fingerprint for the comparison, its line,
 // by which the caller can read it again, and a hash of its key, which finds repeated keys.

@@ -24,7 +24,7 @@ enum class not_asked : std::uint8_t { invalid, no_other_node, not_explained, rar
 struct opened_discrepancies {
   std::vector<opened_discrepancy> all;
   std::map<not_asked, std::size_t> left_out; ///< rows
-  std::size_t not_attached = 0;              ///< rows with encrypted or too long values
+  std::size_t not_attached = 0;              ///< rows of which a value was not attached
 };
 
 /// Says on standard error what it has opened, and why it has not asked about other rows.

@@ -62,7 +62,7 @@ struct row_difference {
   value_map chain; ///< the row, if it is only on the chain, or with `keeps_rows`
   value_map yours; ///< the row, if it is only in yours, or with `keeps_rows`
   std::string problem;
-  client::row_fault fault;          ///< stays if a number that does not fit is compared
+  client::row_fault fault;          ///< of an unreadable row; stays if it becomes `different`
   bool is_explained = false;        ///< its history was read
   bool may_be_hidden = false;       ///< only in yours, but the account does not see all rows
   std::optional<chain_change> last; ///< at the compared height

@@ -1,5 +1,6 @@
 // Finds the rows of a table that differ from the own ones. Only what is needed for that crosses
-// the network; contracts/comparison/README.md explains how. Main thread.
+// the network; contracts/comparison/README.md explains how. Any thread. The functions of a
+// `remote_table` can be called from another thread than the caller's, but never two at a time.
 #pragma once
 
 #include "tools/tables/reconcile/local_rows.hpp"

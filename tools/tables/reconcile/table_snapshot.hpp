@@ -1,4 +1,4 @@
-// Reads a whole table as it was after one block. Main thread.
+// Reads a whole table as it was after one block. One thread for each connection.
 #pragma once
 
 #include "contracts/access/principal.hpp"
@@ -46,7 +46,8 @@ result<void> check_same_meaning(client::connection& client, const std::string& t
                                 block_height height);
 
 /// What the client's account does not see of a table. In a snapshot, a hidden field is null.
-/// An encrypted field counts as hidden where the node is no reader, but has a marker there.
+/// An encrypted field counts as hidden too where it cannot be decrypted for the account. A
+/// snapshot then has a marker in its place, and not null.
 struct hidden_parts {
   contracts::principal reader;
   std::vector<std::string> in_all_rows;

@@ -10,7 +10,7 @@ namespace tallymesh::tally {
 bool is_decimal_text(std::string_view text);
 
 /// Whether `a` and `b` differ by no more than `tolerance`. False unless all three are decimal
-/// texts, and if only digits after the 18th decimal would make it true.
+/// texts. It is also false if the answer depends on digits after the 18th decimal.
 bool is_within(std::string_view a, std::string_view b, std::string_view tolerance);
 
 } // namespace tallymesh::tally

@@ -57,7 +57,7 @@ result<std::string> read_number_cell(const field_rule& rule, std::optional<field
   // MySQL and SQLite have no other booleans.
   if (target == field_kind::boolean && (number == "0" || number == "1"))
     return number == "1" ? "true" : "false";
-  // A typed number always has a decimal point, so the rule's decimal comma must not apply.
+  // A typed number never has a decimal comma, so that part of the rule must not apply.
   if (!rule.decimal_comma) return configs::read_value(rule, number);
   return configs::read_value({.as = rule.as, .decimals = rule.decimals}, number);
 }
@@ -85,8 +85,7 @@ result<std::string> read_present_cell(const field_rule& rule, std::optional<fiel
   if (rule.values) return configs::read_value(rule, text);
   // `automatic` refuses texts such as 1.10101E+17, which a spreadsheet has rounded. A text of a
   // database has not been through one, so it is taken as it is.
-  if (type == cell_type::text
-      && rule.as == reading_as::automatic) // no spreadsheet has rounded it
+  if (type == cell_type::text && rule.as == reading_as::automatic)
     return configs::read_value({.as = reading_as::text, .trim = rule.trim}, text);
   if (type == cell_type::number) return read_number_cell(rule, target, text);
   if (is_time_type(type)) return read_time_cell(rule, target, text, type);

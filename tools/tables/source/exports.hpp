@@ -42,7 +42,8 @@ struct zoned_heading {
 };
 zoned_heading split_heading(const std::string& heading);
 
-/// Letters and digits in lower case, so that "Order ID" is order_id.
+/// The name in lower case, without spaces, underscores, hyphens and dots. So "Order ID" and
+/// order_id have the same plain name.
 std::string plain_name(std::string_view name);
 
 /// The names that labels stand for. A label that could mean two of them is left out.

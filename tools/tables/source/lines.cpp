@@ -53,7 +53,7 @@ result<line_reader> line_reader::open_aligned(text::text_stream text, std::size_
   return out;
 }
 
-/// The next line that is not blank, without its end.
+/// The next line that is not empty, without its end.
 result<std::optional<std::string_view>> line_reader::next_line() {
   for (;;) {
     const auto ahead = text_.ahead();
@@ -73,6 +73,8 @@ result<std::optional<std::string_view>> line_reader::next_line() {
   }
 }
 
+/// Checks the header or the trailer against its form. If it states the number of rows, that is
+/// kept in `expected_`, for `finish` to check.
 result<void> line_reader::check_edge(const configs::fixed_form& form, const char* name,
                                      std::string_view line) {
   const auto parts = form.match(line);

@@ -13,12 +13,12 @@ struct database_query {
   result<std::unique_ptr<database::connection>> (*connect)(const database_query&) = nullptr;
 };
 
-/// Errors: bad_config, not_found, unavailable.
+/// Errors: those of database::password_in and database::connect.
 result<std::unique_ptr<database::connection>> connect_for(const database_query& query);
 
 class query_reader {
 public:
-  /// Errors: bad_config, unavailable.
+  /// Errors: bad_config, unavailable, and those of `connect_for`.
   static result<query_reader> open(const database_query& query);
 
   const std::vector<std::string>& columns() const { return columns_; }

@@ -69,8 +69,8 @@ public:
   /// not_found, bad_config, malformed (invalid header or encoding).
   static result<row_reader> open(const row_source& source);
   static result<row_reader> open(table_reader rows, std::optional<mapping> map = std::nullopt);
-  /// From now on, leaves out the lines that are no records. The first `open` calls it. Errors:
-  /// bad_config.
+  /// From now on, leaves out the lines that are no records. The `open` that takes a
+  /// `row_source` calls it. Errors: bad_config.
   result<void> filter_records(const row_source& source);
 
   /// Returns the next row, or nothing at the end of the file. After an error (too_large,
@@ -86,7 +86,8 @@ public:
   bool has_columns() const { return !std::holds_alternative<json_reader>(rows_); }
   /// The totals, notes, comments and repeated headers that were left out so far.
   footer_list footers() const { return filter_ ? filter_->left_out() : footer_list(); }
-  /// Whether the fields decide what an empty cell means, and no mapping or database.
+  /// Whether the field decides if an empty cell is a missing value or an empty text. Otherwise
+  /// the mapping decides, or the source tells the two apart itself.
   bool has_blank_cells() const { return has_columns() && !is_mapped_ && !is_query(); }
   bool is_query() const { return std::holds_alternative<query_reader>(rows_); }
 
@@ -145,7 +146,8 @@ struct row_count {
   std::uint64_t rows = 0; ///< including invalid ones
   std::string encoding;
 };
-/// Reads the whole file and shows each row to `visit_row`. Errors: those of row_reader.
+/// Reads the whole file and shows each row that has no problem to `visit_row`. Errors: those of
+/// row_reader.
 result<row_count>
 count_rows(const row_source& source,
            const std::function<void(const row_reader&, const input_row&)>& visit_row = {});

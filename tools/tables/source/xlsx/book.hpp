@@ -17,7 +17,8 @@ public:
   void start(const element& tag);
   void add(std::string_view name, std::string_view piece);
   void end(std::string_view name);
-  /// Of a string that is longer than a row may be, only a part that is too long as well.
+  /// Returns the string, and begins a new one. A string that is longer than a row may be is
+  /// cut, but stays above that limit, so that its row is still refused.
   std::string take() { return std::exchange(text_, {}); }
 
 private:

@@ -44,7 +44,7 @@ public:
   /// Parses another block. False at the end. Errors: malformed, too_large.
   result<bool> parse_block();
   result<void> parse_all();
-  /// For the functions below: parsing ends with this error.
+  /// The callbacks below call this to end parsing with an error.
   void stop(errc code, std::string_view problem, std::string reason = {});
 
   std::function<void(const element&)> on_start = [](const element&) {};
@@ -83,7 +83,7 @@ public:
   static result<package> open(const std::string& file);
 
   bool has(const std::string& part) const;
-  /// Must not outlive the package. Errors: malformed.
+  /// The result must not outlive the package. Errors: malformed.
   result<std::unique_ptr<xml_part>> read(const std::string& part,
                                          std::uint64_t max_bytes) const;
   /// `part` is empty for those of the package. Errors: those of xml_part.

@@ -11,8 +11,8 @@ namespace {
 
 constexpr std::size_t inspected_rows = 30;
 
-/// The most cells that two rows in succession both have, because a single wide row may be a
-/// footer. If that is less than two, it is the width of the widest row.
+/// A single wide row may be a footer. So the width of the table is the largest number of cells
+/// that two consecutive rows both reach. If that is less than two, the widest row counts.
 std::size_t table_width(const std::vector<sheet_row>& first) {
   std::size_t width = 0, widest = 0, previous = 0;
   for (const auto& row : first) {
