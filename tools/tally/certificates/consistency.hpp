@@ -23,15 +23,15 @@ struct proven_consistency {
   std::vector<std::string> differ;
   /// These nodes have used another secret, because a faulty leader has signed its block twice.
   std::vector<std::string> incomparable;
-  std::vector<std::string> missing; ///< have not signed
+  std::vector<std::string> missing; ///< have not signed, or their keys do not count
   proof_basis basis;
   std::size_t voters_agreed = 0; ///< only proven ones
   bool is_quorum() const { return voters_agreed >= basis.quorum; }
 };
 
 /// Fails if a handover is invalid, or any other byte of the file was changed. Errors:
-/// malformed, conflict (another mesh or history), bad_signature, forbidden (see read_signers),
-/// not_found (no voter has signed).
+/// malformed, conflict (another mesh or history), bad_signature, forbidden and too_large (see
+/// read_signers), not_found (no voter has signed).
 result<proven_consistency> check_consistency(std::string_view file, const trust_anchor& anchor);
 
 } // namespace tallymesh::tally

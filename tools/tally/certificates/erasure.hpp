@@ -21,7 +21,7 @@ struct erasure_certificate {
 
 /// Fails if any part is invalid, left out or added, except that a signature which is left out
 /// makes the certificate wait. Errors: malformed, conflict (another mesh or history),
-/// bad_signature, forbidden (see read_signers).
+/// bad_signature, forbidden and too_large (see read_signers).
 result<erasure_certificate> check_certificate(const json::value& file,
                                               const trust_anchor& anchor);
 

@@ -209,8 +209,8 @@ result<proof_basis> signer_list::basis(const std::vector<signer>& checked, block
   if (out.proven.empty())
     return make_error(errc::not_found, "the certificate has no valid signature of a voter yet");
   // No voter set has the keys of observers, so only the list of signers names them. A few
-  // faulty voters could sign a list with false keys. These keys count only if a quorum has
-  // signed the list.
+  // faulty voters could sign a list with false keys. So a key that only the list names counts
+  // only if a quorum has signed the list.
   if (out.proven.size() < out.quorum) out.vouched.clear();
   out.trusted.push_back(last_block
                             ? "that their link keys were not misused after " + name + " ended"

@@ -120,7 +120,8 @@ result<signer_lists> read_signers(const json::value& members, const trust_anchor
 /// those of client::connection.
 result<void> append_handovers(client::connection& client, std::int64_t& epoch,
                               std::string& lines);
-/// Fetches `members` for these rows of orders. Errors: those of client::connection.
+/// Fetches `members` for these rows of orders. Errors: malformed (the node lacks a list of
+/// signers), and those of append_handovers.
 result<json::value> fetch_signers(client::connection& client,
                                   const std::vector<json::value>& orders,
                                   const configs::genesis& mesh);

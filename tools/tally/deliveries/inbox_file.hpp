@@ -32,7 +32,8 @@ public:
   /// `inbox` names node and mesh, because each inbox numbers its deliveries separately. Creates
   /// the file if necessary, and removes an incomplete last line, which was never acknowledged.
   /// Syncs the file to disk. Errors: conflict (another process writes to it, or it belongs to
-  /// another inbox), damaged (a line without a number), storage.
+  /// another inbox), damaged (a line without number and inbox), bad_config (it is not a regular
+  /// file), storage.
   static result<inbox_file> open(const std::string& path, std::string_view inbox);
 
   bool has(std::int64_t number) const { return numbers_.has(number); }

@@ -28,8 +28,8 @@ public:
 
   /// Runs until the inbox is empty, or with `follow` until an error. Errors: those of
   /// client::connection and inbox_file; forbidden if an acknowledgement is refused, or if
-  /// deliveries stay open because a value was not decrypted. With `follow`, these are tried
-  /// again.
+  /// deliveries stay open because a value was not decrypted. With `follow`, such deliveries
+  /// are no error, and are tried again.
   result<void> run();
 
 private:

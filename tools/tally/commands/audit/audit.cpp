@@ -141,7 +141,8 @@ private:
 };
 
 /// The nodes whose activity the options select and the account may see. A hosted party sees
-/// only its own part, also at its former hosts; then this sets `only_party`.
+/// only its own activity, but also that at its former hosts. For such a party, we return all
+/// nodes and set `only_party`.
 result<std::vector<std::string>> logging_nodes(const audit_options& options,
                                                std::optional<std::string>& only_party,
                                                client::connection& node) {

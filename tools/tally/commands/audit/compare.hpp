@@ -7,8 +7,8 @@
 
 namespace tallymesh::tally {
 
-/// The gateways of all members. Empty unless the account has a token for each of them in the
-/// mesh directory, and also if --url, --token or --node chooses one node.
+/// The gateways of all members. The result is empty if the mesh directory lacks the account's
+/// token for one of them, or if --url, --token or --node chooses one node.
 std::vector<gateway> gateways_of_all(const gateway_options& where,
                                      const membership::overview& now);
 

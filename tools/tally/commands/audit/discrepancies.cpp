@@ -1,4 +1,4 @@
-// `tally discrepancy list` and `tally discrepancy ...`: differences that two nodes resolve.
+// `tally discrepancy`: differences that two nodes resolve.
 #include "messages/base/clock.hpp"
 #include "tools/common/operations.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"

@@ -79,8 +79,9 @@ bool writers_read_all(const contracts::contract& declared, const contracts::tabl
 }
 
 /// A writer that gets the refusal `not_unique` learns that some row has these values, even if
-/// it may not read that row. Returns whose rows this can be, for a warning; empty if it can
-/// only be a row that the writer may read.
+/// it may not read that row. Returns whose rows this can be, for a warning. We consider only
+/// readers that see a part of the table, by party_in or as authors. The text is empty if the
+/// refusal tells them nothing about other rows, even if some writer may read no row at all.
 std::string revealed_by(const contracts::table& table, const contracts::field_numbers& unique) {
   using kind = contracts::grantee::kind;
   const auto name_of = [&](contracts::field_number number) {

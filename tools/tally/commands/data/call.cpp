@@ -1,4 +1,4 @@
-// `tally call`: calls an action of a contract.
+// `tally call` calls an action of a contract; `tally transaction` performs the steps of a file.
 #include "configs/document.hpp"
 #include "messages/base/json_keys.hpp"
 #include "tools/common/operations.hpp"

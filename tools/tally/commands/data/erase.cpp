@@ -50,8 +50,8 @@ result<referring_rows> rows_with(client::connection& client, const api::table_su
   referring_rows referring{.table = table.table,
                            .may_have_others = !table.readable || !table.all_rows || is_hidden};
   if (!table.readable) return referring;
-  // If the node can select by these fields, it does. Otherwise `conditions` stays empty, and we
-  // read the whole table and compare the fields ourselves.
+  // If the node can select by these fields and none of them is hidden, it does. Otherwise
+  // `conditions` stays empty, and we read the whole table and compare the fields ourselves.
   client::parameters conditions;
   for (std::size_t i = 0; i < fields.size() && !is_hidden && can_select_by(table, fields); ++i)
     conditions.emplace_back(fields[i], values[i]);

@@ -103,7 +103,7 @@ result<api::row_page> list_rows(const query_options& options, const table_view& 
     if (options.is_descending) query.emplace_back("descending", "true");
     query.emplace_back("limit", std::min(options.limit - all.rows.size(), max_page_rows));
     query.emplace_back("after", all.next);
-    // All later pages are read at the height of the first one.
+    // Later pages are read at the height of the first one. A list by an index has no height.
     query.emplace_back("at", all.height);
     TALLYMESH_TRY(auto answer, ask(options, [&](client::connection& client) {
                     return client.row_page(options.table, query);

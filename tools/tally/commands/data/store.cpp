@@ -1,4 +1,4 @@
-// `tally store` and `tally delete`.
+// `tally store`, `tally delete` and `tally rekey`.
 #include "contracts/json/json_in.hpp"
 #include "tools/client/loader.hpp"
 #include "tools/common/operations.hpp"
@@ -204,7 +204,7 @@ result<void> link_correction(const std::string& id, const gateway& at,
                         + "; run: tally discrepancy link " + id + " " + done.first_stored[0]);
 }
 
-/// 0 if the row has no valid key; the node will refuse it.
+/// 0 if the row has an invalid field or no valid key. Such a row will be refused anyway.
 std::uint64_t key_hash_of(const contracts::table& table, const input_row& row) {
   value_map fields;
   if (!row.problem.empty() || !contracts::read_fields(table, row.object, false, fields))

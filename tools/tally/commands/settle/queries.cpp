@@ -124,8 +124,9 @@ namespace {
 constexpr char who_reads_all[] =
     "level 1 reads all books, and can add readers with `tally settle rule books`";
 
-/// Opens the books for a list, and says so if it will have only the rows of one party. Returns
-/// " with coop" then, for statements such as "nothing was settled".
+/// Opens the books for a list. If the account reads only the rows of its own party, this prints
+/// a note, and also returns a text such as " with coop", which completes messages such as
+/// "nothing was settled".
 result<std::pair<book_reader, std::string>> open_for_list(const settle_options& options) {
   TALLYMESH_TRY(auto book, book_reader::open(options));
   TALLYMESH_TRY(const auto party, book.sole_party());
