@@ -271,6 +271,31 @@ BOOST_AUTO_TEST_CASE(a_scan_reads_exactly_the_own_rows_with_any_page_size) {
   }
 }
 
+BOOST_AUTO_TEST_CASE(a_scan_at_an_earlier_height_has_the_rows_that_have_retired_since) {
+  fill(operation_on("store", R"("table":"first","row":{"n":2})")
+       + operation_on("store", R"("table":"first","row":{"n":5})"));
+  const auto height = node.ledger->head()->height;
+  const auto& table = *node.rules->find_table("crm.first");
+  const auto key = node.ledger->tables.rows("crm.first", {}, 1).value().at(0).key;
+  node.direct_changes = [&](contracts::transaction& tx) {
+    const auto stored = tx.held(table, key);
+    BOOST_TEST_REQUIRE(stored.has_value());
+    const auto retired = tx.retire(table, {key, *stored}, retirement::begins_range);
+    BOOST_TEST_REQUIRE(retired.has_value());
+  };
+  node.make_block();
+
+  const auto context =
+      query_as({.name = "reader", .party = "hq", .scopes = contracts::scope_set::all()});
+  for (const bool descending : {false, true}) {
+    const auto page =
+        row_scan(context, table, height).read({}, 100'000, {{}, {}, descending}).value();
+    BOOST_TEST_REQUIRE(page.rows.size() == 1u);
+    BOOST_TEST((page.rows[0].key == key));
+  }
+  BOOST_TEST(row_scan(context, table, height + 1).read({}, 100'000).value().rows.empty());
+}
+
 BOOST_AUTO_TEST_CASE(a_soap_transaction_has_steps_of_other_contracts) {
   const auto transaction = [&](const std::string& condition) {
     return ask("POST", "/soap/crm",

@@ -16,10 +16,12 @@ row_scan::next_range(const storage::walk_range& rest) const {
   const auto start = rest.from, end = rest.to;
   std::optional<contracts::key_range> range;
   // We begin at the first key that the table has or has had, and so skip the ranges before it.
-  TALLYMESH_CHECK(ledger_.tables.walk_rows(table_, rest, [&](bytes_view key, const auto&) {
-    range = rest.descending ? ranges_->range_until(key) : ranges_->range_from(key);
-    return false;
-  }));
+  // That key may have retired since `height_`, so only `rows_at` finds it. A page of no bytes
+  // visits one key, which is its cursor if it had no row at that height.
+  TALLYMESH_TRY(const auto first, ledger_.tables.rows_at(table_, height_, {}, 0, rest));
+  if (first.rows.empty() && first.next.empty()) return range;
+  const bytes_view key = first.rows.empty() ? first.next : first.rows.front().key;
+  range = rest.descending ? ranges_->range_until(key) : ranges_->range_from(key);
   if (!range) return range;
   const contracts::bytes_less is_below;
   // Stop if the range lies wholly beyond `rest`. An empty upper bound means that there is none.
