@@ -72,8 +72,13 @@ result<message> message::read(const request& request) {
   out.collect(*body);
   // In rpc/encoded, the values that are referred to are children of the body too, and can come
   // before the operation. They have an id.
-  for (const auto& each : body->children)
-    if (out.operation_ == nullptr && each.attribute("id") == nullptr) out.operation_ = &each;
+  for (const auto& each : body->children) {
+    if (each.attribute("id") != nullptr) continue;
+    if (out.operation_ != nullptr)
+      return make_error(errc::malformed, "the Body contains more than one operation; send them "
+                                         "as the steps of a Transaction, or one by one");
+    out.operation_ = &each;
+  }
   if (out.operation_ == nullptr)
     return make_error(errc::malformed, "the Body contains no operation");
   return out;

@@ -119,6 +119,14 @@ BOOST_AUTO_TEST_CASE(messages_of_delphi_and_dotnet_are_understood) {
   BOOST_TEST(row.at("capital").as_bool());
 }
 
+BOOST_AUTO_TEST_CASE(a_body_with_two_operations_is_refused) {
+  soap_client client;
+  const auto fault =
+      client.execute(envelope(store_city_call(changsha) + store_city_call(changsha)));
+  BOOST_TEST(at(fault, "detail/Refused/reason").find("Transaction") != std::string::npos);
+  BOOST_TEST(client.get("/v1/tables/divisions.cities/rows/4301").get().status == 404u);
+}
+
 BOOST_AUTO_TEST_CASE(a_local_datetime_can_have_the_forms_of_xml_schema) {
   const auto read = [](const std::string& written) {
     const auto element = *text::parse_xml("<t>" + written + "</t>");
