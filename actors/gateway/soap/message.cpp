@@ -37,6 +37,24 @@ std::string password_of_basic(std::string_view authorization) {
   return colon == plain.npos ? std::string() : plain.substr(colon + 1);
 }
 
+/// Whether the element only refers to another one, and says nothing about a value itself.
+bool is_bare_reference(const text::xml_element& element) {
+  return (element.attribute("href") != nullptr || element.attribute("ref") != nullptr)
+         && element.children.empty() && trim(element.text).empty() && !has_flag(element, "nil");
+}
+
+/// A reference that leads to no value would be read as an empty element. That would clear an
+/// optional field, or drop a condition.
+result<void> check_references(const message& received, const text::xml_element& parent) {
+  for (const auto& each : parent.children) {
+    if (is_bare_reference(received.target(each)))
+      return make_error(errc::malformed, "the element " + each.name.substr(0, 64)
+                                             + " refers to no value in the Body");
+    TALLYMESH_CHECK(check_references(received, each));
+  }
+  return {};
+}
+
 } // namespace
 
 std::string space_of(std::string_view contract) {
@@ -70,6 +88,7 @@ result<message> message::read(const request& request) {
   out.header_ = out.root_.child("Header");
   TALLYMESH_CHECK(out.check_header());
   out.collect(*body);
+  TALLYMESH_CHECK(check_references(out, *body));
   // In rpc/encoded, the values that are referred to are children of the body too, and can come
   // before the operation. They have an id.
   for (const auto& each : body->children) {

@@ -127,6 +127,18 @@ BOOST_AUTO_TEST_CASE(a_body_with_two_operations_is_refused) {
   BOOST_TEST(client.get("/v1/tables/divisions.cities/rows/4301").get().status == 404u);
 }
 
+BOOST_AUTO_TEST_CASE(a_reference_to_no_value_does_not_clear_a_field) {
+  soap_client client;
+  client.execute(envelope(store_city_call(changsha + "<area>1.00</area>")));
+  for (const auto* area : {"<area href='#7'/>", "<area href='cid:7'/>", "<area ref='7'/>",
+                           "<area id='7' href='#7'/>"}) {
+    const auto fault = client.execute(envelope(store_city_call(changsha + area)));
+    BOOST_TEST(at(fault, "detail/Refused/reason").find("area refers") != std::string::npos,
+               area);
+  }
+  BOOST_TEST(text_of(stored(client, "4301"), "area") == "1.00");
+}
+
 BOOST_AUTO_TEST_CASE(a_local_datetime_can_have_the_forms_of_xml_schema) {
   const auto read = [](const std::string& written) {
     const auto element = *text::parse_xml("<t>" + written + "</t>");
