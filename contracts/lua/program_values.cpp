@@ -186,6 +186,20 @@ public:
     return list;
   }
 
+  /// Refuses names, which `take_list` would leave out. A bound such as {year = 2026} would then
+  /// be empty, and so no bound at all.
+  value_list take_key(int at) {
+    walk(at, 1, [&] {
+      if (!lua_isinteger(lua_, -2))
+        raise(lua_, "this must be a list without names; write its values in their order");
+      const auto position = static_cast<lua_Unsigned>(lua_tointeger(lua_, -2));
+      // `walk` has the table below the key and the value.
+      if (position == 0 || position > lua_rawlen(lua_, -3))
+        raise(lua_, "this list has holes; write its values in their order");
+    });
+    return take_list(at, 1);
+  }
+
   bool is_list(int at) const {
     push_content(lua_, at);
     const bool list = lua_rawgeti(lua_, -1, 1) != LUA_TNIL;
@@ -257,7 +271,7 @@ value_map map_argument(lua_State* lua, int number) {
 
 value_list key_argument(lua_State* lua, int number) {
   if (lua_isnoneornil(lua, number)) return {};
-  if (lua_type(lua, number) == LUA_TTABLE) return lua_value_reader(lua).take_list(number, 1);
+  if (lua_type(lua, number) == LUA_TTABLE) return lua_value_reader(lua).take_key(number);
   return {value_at(lua, number)};
 }
 

@@ -111,6 +111,16 @@ BOOST_AUTO_TEST_CASE(rows_are_listed_by_index_and_by_key_in_order) {
              == "o2 o4 o6 o8 o9 o7 4 5 6 7 8 9 2 3 4");
 }
 
+BOOST_AUTO_TEST_CASE(a_bound_with_names_is_an_error_and_not_the_whole_table) {
+  const std::string list =
+      "ctx.store('years', { year = 2025, month = 1 }) return #ctx.range('years', ";
+  for (const auto* bound : {"{ year = 2026 }", "{ 2025, month = 2 }", "nil, { limit = 1 }"})
+    BOOST_TEST(contains(run(list + bound + ")").end.text, "without names"), bound);
+  BOOST_TEST(contains(run(list + "{ [2] = 1 })").end.text, "has holes"));
+  for (const auto* bound : {"{}, {}", "{ 2025, 1 }", "{ [1] = 2025 }"})
+    BOOST_TEST((returned(list + bound + ")") == value(std::int64_t{1})), bound);
+}
+
 BOOST_AUTO_TEST_CASE(a_list_without_a_limit_has_all_rows_or_fails) {
   const std::string fill =
       "for i = 1, p.n do ctx.store('orders', { id = 'o' .. i, state = 'new' }) end ";
