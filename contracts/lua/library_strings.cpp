@@ -108,8 +108,7 @@ static int string_byte(lua_State* lua) {
   const auto text = text_argument(lua, 1);
   const auto first = whole_argument_or(lua, 2, 1);
   const auto from = start_position(first, text.size());
-  const auto to =
-      end_position(whole_argument_or(lua, 3, static_cast<std::int64_t>(from)), text.size());
+  const auto to = end_position(whole_argument_or(lua, 3, first), text.size());
   if (from > to) return 0;
   const auto count = to - from + 1;
   if (count > 200) raise(lua, "byte gives at most 200 values");

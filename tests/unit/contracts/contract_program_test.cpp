@@ -121,6 +121,13 @@ BOOST_AUTO_TEST_CASE(a_bound_with_names_is_an_error_and_not_the_whole_table) {
     BOOST_TEST((returned(list + bound + ")") == value(std::int64_t{1})), bound);
 }
 
+BOOST_AUTO_TEST_CASE(a_text_has_no_byte_before_its_start) {
+  for (const auto* position : {"0", "-3", "3"})
+    BOOST_TEST(returned(std::string("return (('ab'):byte(") + position + "))").is_null(),
+               position);
+  BOOST_TEST((returned("return (('ab'):byte(-2))") == value(std::int64_t{97})));
+}
+
 BOOST_AUTO_TEST_CASE(a_list_without_a_limit_has_all_rows_or_fails) {
   const std::string fill =
       "for i = 1, p.n do ctx.store('orders', { id = 'o' .. i, state = 'new' }) end ";
