@@ -1073,6 +1073,7 @@ void declaration_parser::read_param(action& into, const contract& owner,
                                   + " with an encrypted field " + in_quotes(target.field));
     type = *to->find_field(target.field);
     type->optional = is_optional;
+    if (is_optional) type->is_required = false;
   });
   into.params.push_back(read_field(path, name, std::move(type)));
 }

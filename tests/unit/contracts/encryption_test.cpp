@@ -128,6 +128,20 @@ BOOST_AUTO_TEST_CASE(declarations_that_cannot_work_are_refused) {
                advice << ": " << parse_error(source));
 }
 
+BOOST_AUTO_TEST_CASE(an_optional_parameter_for_a_required_personal_field_needs_no_value) {
+  const auto parsed = parse(crm_with(R"(encrypted(text{max=20}, {own}))",
+                                     R"(personal = {"phone"}, erase = {"hq"},)", R"(
+    actions = { set = { may = {"anyone"}, run = function() end, params = {
+      owner = text{max=20}, id = int64, phone = optional(encrypted_for("customers", "phone")) } } })"),
+                            "crm.lua");
+  BOOST_TEST_REQUIRE(parsed.has_value(), parsed.error().context);
+  const auto& params = parsed->actions.at(0).params;
+  const auto phone = std::ranges::find(params, "phone", &field::name);
+  BOOST_TEST_REQUIRE((phone != params.end()));
+  BOOST_TEST(!phone->needs_value());
+  BOOST_TEST(phone->takes_blank_as_null());
+}
+
 BOOST_AUTO_TEST_CASE(a_new_version_can_only_widen_an_encrypted_field) {
   const auto failed_precondition = [](const std::string& now, const std::string& next) {
     return encryption::upgrade_failed_precondition(parse(crm_with(now), "a").value(),
