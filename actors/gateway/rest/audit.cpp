@@ -65,11 +65,18 @@ result<api::audit_page> get_audit_entries(const call& handled) {
   const auto context = handled.context();
   auto& log = *context.node.audit;
   TALLYMESH_TRY(const auto selection, audit_filter_in(handled, context));
-  TALLYMESH_TRY(const auto request, page_in(handled, "before"));
+  TALLYMESH_TRY(auto request, page_in(handled, "before"));
+  // The last page can be empty although the search has found entries. So the cursor tells us
+  // whether an earlier page had any.
+  constexpr std::string_view found_mark = "found-";
+  const bool found_earlier = request.cursor && request.cursor->starts_with(found_mark);
+  if (found_earlier) request.cursor->erase(0, found_mark.size());
   log.flush_for(handled.caller.full_name());
   TALLYMESH_TRY(auto page,
                 audit::search(log.directory, selection, request.cursor, request.limit));
-  if (page.entries.empty() && !page.next) TALLYMESH_CHECK(check_unanswered(context, selection));
+  const bool has_found = found_earlier || !page.entries.empty();
+  if (has_found && page.next) page.next = std::string(found_mark) + *page.next;
+  if (!has_found && !page.next) TALLYMESH_CHECK(check_unanswered(context, selection));
   return page;
 }
 
