@@ -37,6 +37,7 @@ enum class error_tag {
   none,
   disk_full,  ///< set by the LMDB environments of storage/
   would_wait, ///< see storage::would_wait
+  not_sent,   ///< the HTTP client has failed before it sent any of the request
 };
 
 struct error {

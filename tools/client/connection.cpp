@@ -30,9 +30,7 @@ error with_unknown_outcome(error failure) {
 
 /// False if the request has failed before any of it was sent.
 bool may_have_been_sent(const error& failure) {
-  return is_temporary(failure)
-         && failure.context.find(": cannot connect: ") == std::string::npos
-         && failure.context.find(": cannot establish TLS: ") == std::string::npos;
+  return is_temporary(failure) && failure.tag != error_tag::not_sent;
 }
 
 result<std::string> successful_body(http_client& gateway, const http_request& request) {

@@ -260,16 +260,18 @@ private:
 
   error failure(const std::string& cause) const {
     if (stage_ == stage::connecting)
-      return make_error(errc::unavailable, "cannot connect: " + cause);
+      return {errc::unavailable, "cannot connect: " + cause, "", error_tag::not_sent};
     if (stage_ == stage::sent)
       return make_error(
           errc::unavailable,
           "cannot get an answer: " + cause
               + (request_.is_repeatable ? "" : "; the request may have been executed"));
     const auto problem = "cannot establish TLS: " + cause;
-    if (!trust_.pinned) return {errc::unavailable, problem, "tls_failed"};
-    return make_error(errc::unavailable, problem + " (expected " + gateway_.pinned_certificate
-                                             + "; if that file is new, send HUP to tallyd)");
+    if (!trust_.pinned) return {errc::unavailable, problem, "tls_failed", error_tag::not_sent};
+    return {errc::unavailable,
+            problem + " (expected " + gateway_.pinned_certificate
+                + "; if that file is new, send HUP to tallyd)",
+            "", error_tag::not_sent};
   }
 
   CURLM* const connections_;

@@ -47,7 +47,9 @@ private:
     const auto failure =
         socket ? connection_.adopt(std::move(socket))
                : boost::system::error_code(errno, boost::system::system_category());
-    if (failure) return make_error(errc::unavailable, "cannot connect: " + failure.message());
+    if (failure)
+      return error{errc::unavailable, "cannot connect: " + failure.message(), "",
+                   error_tag::not_sent};
     return {};
   }
 
