@@ -62,7 +62,7 @@ public:
   virtual std::string metrics(std::size_t index) = 0;
   /// Waits until no node has entries of a new index in sorted runs.
   virtual void wait_for_indexes() = 0;
-  /// Returns when no running node has its history.
+  /// Erases the row of this record, and waits until all running nodes have confirmed.
   virtual void erase(std::uint64_t record_number) = 0;
   /// Throws if a node has ended by itself.
   virtual void check_processes() = 0;

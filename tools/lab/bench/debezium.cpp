@@ -49,8 +49,8 @@ debezium_pipeline::debezium_pipeline(const fs::path& home)
   wait_until("the broker", [&] { return is_listening(port_); });
 }
 
-/// Only the intervals of polling differ from the defaults. The default ones would add up to
-/// half a second to the latency.
+/// We shorten two waits: the connector polls more often, and the producer does not wait for
+/// more records. The defaults would add up to half a second to the latency.
 void debezium_pipeline::connect(const std::string& source, const std::string& target,
                                 const std::string& table) {
   std::ofstream(worker / "worker.properties")

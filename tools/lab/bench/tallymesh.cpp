@@ -330,7 +330,8 @@ public:
     const auto end_s = now_s() + seconds;
     // The default traffic has one client, at the first node.
     const int socket = connect({}).front();
-    // Rows that wait in this buffer at the end make the import longer than `seconds`.
+    // We keep the send buffer small, because the rows that still wait in it at the end make the
+    // import longer than `seconds`.
     constexpr int buffer_bytes = 256 * 1024;
     ::setsockopt(socket, SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof buffer_bytes);
     write_all(socket, "POST /v1/import" + connections_[0].headers

@@ -257,7 +257,7 @@ private:
     });
   }
 
-  /// Asks the nodes in turn, for what each has stored.
+  /// Each call asks the next node, which answers from its own copy.
   std::optional<client::row> find(const std::string& id) {
     return value_of(readers_[reads_++ % readers_.size()].find_row(subscriber_table_name, {id}));
   }

@@ -32,8 +32,9 @@ public:
   /// `first` collects the violations of all epochs.
   void follow(checker& first);
 
-  /// S30: the nodes may lose what they had, so only the way to the plan's block is checked from
-  /// now on.
+  /// A recovery plan ends this epoch (S30). Nodes may then lose votes and blocks, so `report`
+  /// drops most violations of single nodes from now on. The checker still requires that all
+  /// nodes reach the block of the plan by the same chain.
   void end_by(const recovery_plan& plan);
   bool is_ended() const { return is_ended_; }
 
