@@ -110,7 +110,7 @@ public:
       // since.
       for (const auto& each : now().nodes())
         if (const auto other = each.node; votes && other != name_ && each.role == "candidate"
-                                          && has_field(other, "offered")) {
+                                          && may_have_field(other, "offered")) {
           ++new_voters;
           if (!each.up) stopped.push_back(other);
         }
@@ -336,13 +336,18 @@ private:
 
   /// Whether the node's row in mesh.members has a value in this field. The field `offered` has
   /// the vote key that the node has offered for the next epoch. `rekeyed` is set from the
-  /// decision on a new link key until an epoch with a new vote key is sealed. If the row cannot
-  /// be read, the result is true, so that `add` counts the candidate, and `awaited_for_work`
-  /// keeps waiting.
-  bool has_field(const std::string& node, const char* field) {
-    const auto row = find_fields(client(), "mesh.members", {node});
-    const auto* found = row && *row ? member(**row, field) : nullptr;
-    return !row || (found && !found->is_null());
+  /// decision on a new link key until an epoch with a new vote key is sealed.
+  result<bool> has_field(const std::string& node, const char* field) {
+    TALLYMESH_TRY(const auto row, find_fields(client(), "mesh.members", {node}));
+    const auto* found = row ? member(*row, field) : nullptr;
+    return found != nullptr && !found->is_null();
+  }
+
+  /// Also true if the row cannot be read. That is the cautious answer for callers that then
+  /// count a candidate, or keep waiting.
+  bool may_have_field(const std::string& node, const char* field) {
+    const auto answer = has_field(node, field);
+    return !answer || *answer;
   }
 
   bool is_member() {
@@ -438,9 +443,11 @@ private:
     // so we continue with its invitation. A rekey that is complete does not count, because the
     // user then wants another key.
     if (auto earlier = read_invitation(invitation_file(mesh_, name_));
-        earlier && has_key_of(*earlier) && earlier->purpose == purpose
-        && (purpose != "rekey" || is_prepared(directory_) || has_field(name_, "rekeyed")))
-      return earlier;
+        earlier && has_key_of(*earlier) && earlier->purpose == purpose) {
+      if (purpose != "rekey" || is_prepared(directory_)) return earlier;
+      TALLYMESH_TRY(const bool is_unfinished, has_field(name_, "rekeyed"));
+      if (is_unfinished) return earlier;
+    }
     invitation invitation{"", purpose, name_, tier, options_.address};
     // Without --address: a node whose directory is not here gets a new one, which needs an
     // address, so we take the one that the mesh knows. A new node gets a free port on the host
@@ -552,7 +559,7 @@ private:
     // An observer works as soon as it is connected. A voter must vote with its new key. The
     // mark `rekeyed` is removed at the sealing, so we also wait for the sealed epoch to begin.
     if (role() != "observer"
-        && (!node.votes || has_field(name_, "rekeyed") || now().answer.sealed)) {
+        && (!node.votes || may_have_field(name_, "rekeyed") || now().answer.sealed)) {
       if (node.lag > 0)
         return fmt::format("{} to catch up, {} blocks", name_, grouped(*node.lag));
       if (role() == "invited") return name_ + " to report its start";
