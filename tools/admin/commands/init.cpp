@@ -1,13 +1,18 @@
 // `tally init`: creates genesis, keys, tokens and configs of a mesh in a new directory, for
 // one machine. Also writes genesis for the founders of a mesh on several hosts.
 #include "contracts/lua/program.hpp"
+#include "messages/base/file_descriptor.hpp"
 #include "tools/admin/founding.hpp"
 #include "tools/admin/groups.hpp"
 #include "tools/common/membership/directory.hpp"
 #include "tools/common/mesh.hpp"
 
+#include <algorithm>
+#include <cerrno>
+#include <fcntl.h>
 #include <iostream>
 #include <set>
+#include <sys/file.h>
 
 namespace tallymesh::tally {
 
@@ -75,9 +80,10 @@ planned_nodes(std::string_view text, const std::vector<membership::party_entry>&
 }
 
 /// Creates the directory of a node.
-result<configs::genesis_node> make_node(const init_options& options, const planned_node& node,
+result<configs::genesis_node> make_node(const fs::path& mesh, const init_options& options,
+                                        const planned_node& node,
                                         const public_key& operator_key) {
-  const auto directory = fs::path(options.directory) / node.name;
+  const auto directory = mesh / node.name;
   TALLYMESH_CHECK(membership::make_directory(directory, fs::perms::owner_all));
   const auto link = signing_key::generate(), vote = signing_key::generate();
   TALLYMESH_CHECK(link.save(directory / "link.key"));
@@ -129,17 +135,14 @@ result<void> refuse_existing(const fs::path& directory) {
                         + "choose another directory or remove it first");
 }
 
-result<std::vector<planned_node>> make_mesh(const init_options& options) {
-  const fs::path directory = options.directory;
-  TALLYMESH_TRY(const auto parties, options.parties.read());
-  TALLYMESH_TRY(auto nodes, planned_nodes(options.nodes, parties));
-  TALLYMESH_CHECK(place_on_one_host(options, nodes));
-  TALLYMESH_TRY(auto plan, plan_mesh(options.name, options.contracts));
+result<void> write_mesh(const fs::path& directory, const init_options& options,
+                        const std::vector<membership::party_entry>& parties,
+                        const std::vector<planned_node>& nodes, mesh_plan& plan) {
   TALLYMESH_CHECK(write_contracts(directory, plan));
   const auto operator_key = signing_key::generate();
   TALLYMESH_CHECK(operator_key.save(directory / "operator.key"));
   for (const auto& each : nodes) {
-    TALLYMESH_TRY(auto node, make_node(options, each, operator_key.public_part()));
+    TALLYMESH_TRY(auto node, make_node(directory, options, each, operator_key.public_part()));
     plan.nodes.push_back(std::move(node));
   }
   for (const auto& each : parties) {
@@ -149,8 +152,7 @@ result<std::vector<planned_node>> make_mesh(const init_options& options) {
                                           membership::first_account + ("@" + each.name)));
   }
   // Written last, so that a directory with a genesis.toml is complete.
-  TALLYMESH_CHECK(membership::write_file(directory / "genesis.toml", genesis_text(plan), 0644));
-  return nodes;
+  return membership::write_file(directory / "genesis.toml", genesis_text(plan), 0644);
 }
 
 /// Removes what a failed `init` has created. If the directory `existed`, it was empty
@@ -162,6 +164,31 @@ void remove_partial_mesh(const fs::path& directory, bool existed) {
   else
     for (const auto& each : fs::directory_iterator(directory, ignored))
       fs::remove_all(each.path(), ignored);
+}
+
+result<std::vector<planned_node>> make_mesh(const fs::path& directory,
+                                            const init_options& options) {
+  TALLYMESH_CHECK(refuse_existing(directory));
+  TALLYMESH_TRY(const auto parties, options.parties.read());
+  TALLYMESH_TRY(auto nodes, planned_nodes(options.nodes, parties));
+  TALLYMESH_CHECK(place_on_one_host(options, nodes));
+  TALLYMESH_TRY(auto plan, plan_mesh(options.name, options.contracts));
+  std::error_code code;
+  const bool existed = !fs::create_directories(directory, code);
+  if (code)
+    return make_error(errc::storage, "cannot create the directory " + directory.string() + ": "
+                                         + code.message());
+  // Another `init` can have found the directory free, too. After a failure we must not remove
+  // its files, so we lock the directory, and check again.
+  const file_descriptor lock(::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (lock && ::flock(lock.get(), LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
+    return make_error(errc::conflict, directory.string() + " is in use by another process");
+  TALLYMESH_CHECK(refuse_existing(directory));
+  if (const auto written = write_mesh(directory, options, parties, nodes, plan); !written) {
+    remove_partial_mesh(directory, existed);
+    return written.error();
+  }
+  return nodes;
 }
 
 void print_hosted_parties(const std::vector<configs::genesis_party>& parties) {
@@ -181,15 +208,19 @@ void print_hosted_parties(const std::vector<configs::genesis_party>& parties) {
 }
 
 exit_code run_init(const init_options& options, const invocation& args) {
-  const fs::path directory = options.directory;
-  std::error_code ignored;
-  const bool existed = fs::exists(directory, ignored);
-  if (auto free = refuse_existing(directory); !free) return report(free.error());
-  const auto nodes = make_mesh(options);
-  if (!nodes) {
-    remove_partial_mesh(directory, existed);
-    return report(nodes.error());
-  }
+  // A path such as new/../mesh does not exist while `new` is missing, although `mesh` may. So
+  // we check and write the directory that it will lead to.
+  fs::path directory = options.directory;
+  std::error_code code;
+  const auto resolved = fs::weakly_canonical(directory, code);
+  if (code)
+    return report(make_error(errc::storage, "cannot create the directory " + options.directory
+                                                + ": " + code.message()));
+  if (!fs::exists(directory, code)
+      && std::count(directory.begin(), directory.end(), fs::path("..")) > 0)
+    directory = resolved;
+  const auto nodes = make_mesh(directory, options);
+  if (!nodes) return report(nodes.error());
   const auto mesh = configs::load_genesis(directory / "genesis.toml");
   if (!mesh) return report(mesh.error());
   if (args.json()) {
