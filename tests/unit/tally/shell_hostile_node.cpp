@@ -345,6 +345,30 @@ BOOST_FIXTURE_TEST_CASE(the_last_bucket_of_a_histogram_has_no_upper_bound, hosti
   BOOST_TEST(text.find("> 4") != text.npos, text);
 }
 
+BOOST_FIXTURE_TEST_CASE(why_says_that_it_has_left_tables_out, hostile_node) {
+  introspection::ledger_report ledger;
+  ledger.block = "00";
+  for (int i = 0; i < 201; ++i)
+    ledger.tables.emplace_back().table = "shop.table" + std::to_string(i);
+  const auto introspector =
+      target.system().spawn([body = to_map(ledger)](caf::event_based_actor* self) {
+        return constant_introspector(self, body);
+      });
+  caf::anon_send(target.links, operators_atom::value, introspector);
+  std::string text;
+  {
+    tally::mesh_client client(mesh, operator_key, {0});
+    client.wait_for({0}, std::chrono::seconds(10));
+    // A comparison needs two nodes, so the only one stands for both.
+    tally::shell_session session{mesh, client, {}, {0, 0}, {0, 0}};
+    const captured seen;
+    tally::run_line(session, "why");
+    text = seen.text();
+  }
+  caf::anon_send_exit(introspector, caf::exit_reason::user_shutdown);
+  BOOST_TEST(text.find("only 200 tables were compared") != text.npos, text);
+}
+
 BOOST_AUTO_TEST_CASE(json_for_a_terminal_contains_no_control_characters) {
   BOOST_TEST(tally::harmless_json("{\"a\":\"x\xc2\x9b"
                                   "2J\x7f\xe2\x80\xae\"}")

@@ -308,15 +308,22 @@ comparison_of_tables compare_tables(shell_session& session,
   constexpr std::size_t max_tables = 200;
   std::vector<node_index> nodes;
   std::set<std::string> tables;
+  bool has_more_tables = false;
   for (std::size_t i = 0; i < facts.size(); ++i) {
     // `block` is empty if the node has not answered the question about its ledger.
     if (!facts[i].reachable || facts[i].ledger.block.empty()) continue;
     nodes.push_back(session.everyone[i]);
     for (const auto& each : facts[i].ledger.tables)
-      if (tables.size() < max_tables) tables.insert(each.table);
+      if (tables.size() < max_tables)
+        tables.insert(each.table);
+      else if (!tables.contains(each.table))
+        has_more_tables = true;
   }
   comparison_of_tables out;
   if (nodes.size() < 2) return out;
+  if (has_more_tables)
+    out.unfinished.push_back("only " + std::to_string(max_tables)
+                             + " tables were compared; use `tally compare` for all");
   const auto end = std::chrono::steady_clock::now() + time_limit;
   for (const auto& each : tables)
     table_comparer(session, nodes, each, end).run(out);
