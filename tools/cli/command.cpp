@@ -45,7 +45,7 @@ std::string nearest(std::string_view word, const std::vector<std::string>& known
 /// An empty value often comes from a variable that is not set. It would count as no option, and
 /// the command would use another account, check less, or change more.
 std::string check_not_empty(const std::string& input) {
-  return input.empty() ? "its value is empty; give one, or leave the option out" : "";
+  return input.empty() ? "its value is empty; give one, or leave it out" : "";
 }
 
 /// If we were started with a closed standard stream, the next file or socket would get its
@@ -114,7 +114,9 @@ void command::argument(std::string name, std::string& out, std::string help) {
 }
 
 void command::optional_argument(std::string name, std::string& out, std::string help) {
-  state_->app->add_option(name, out, help)->option_text(" ");
+  auto* added = state_->app->add_option(name, out, help)->option_text(" ");
+  // A key or a text is data, which can be empty. All other arguments select something.
+  if (name != "KEY" && name != "TEXT") added->check(check_not_empty);
 }
 
 void command::arguments(std::string name, std::vector<std::string>& out, std::string help) {
