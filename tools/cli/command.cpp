@@ -48,6 +48,20 @@ std::string check_not_empty(const std::string& input) {
   return input.empty() ? "its value is empty; give one, or leave it out" : "";
 }
 
+/// Whether the option is on the command line. CLI11's own count includes the environment.
+bool is_on_command_line(const CLI::App& app, const std::string& name) {
+  return std::ranges::any_of(
+      app.parse_order(), [&](const CLI::Option* option) { return option->check_name(name); });
+}
+
+/// A token takes precedence over --as. But one from the environment must not replace the
+/// account that the user has just named. With --url there are no saved tokens, so it is still
+/// needed.
+bool is_overridden_token(const CLI::App& app, const std::string& name) {
+  return name == "--token" && !is_on_command_line(app, name) && is_on_command_line(app, "--as")
+         && !is_on_command_line(app, "--url");
+}
+
 /// If we were started with a closed standard stream, the next file or socket would get its
 /// number, and with it our output. So we open /dev/null, which gets that number because it is
 /// the lowest free one. It is opened only for reading, so that writing still fails.
@@ -133,8 +147,8 @@ void command::option(std::string name, std::string& out, std::string help,
   // CLI11 applies environment variables to the options of all commands, also of those that are
   // not run. Some commands share `out`, so the variable could overwrite the value from the
   // command line. Therefore only the command that is run assigns it.
-  const auto assign = [&out, app = state_->app](const std::string& input) {
-    if (app->parsed()) out = input;
+  const auto assign = [&out, name, app = state_->app](const std::string& input) {
+    if (app->parsed() && !is_overridden_token(*app, name)) out = input;
   };
   auto* added = state_->app->add_option_function<std::string>(name, assign, help)
                     ->option_text(with_default("TEXT", out));
