@@ -1,12 +1,17 @@
 // `tally up` and `tally down`.
+#include "messages/base/file_descriptor.hpp"
 #include "tools/admin/groups.hpp"
+#include "tools/common/membership/directory.hpp"
 #include "tools/common/mesh.hpp"
 #include "tools/common/processes.hpp"
 
 #include <algorithm>
+#include <cerrno>
 #include <csignal>
+#include <fcntl.h>
 #include <iostream>
 #include <sstream>
+#include <sys/file.h>
 
 namespace tallymesh::tally {
 
@@ -145,6 +150,21 @@ exit_code run_up(const process_options& options, const invocation& args) {
   return failure ? report(*failure) : exit_code::ok;
 }
 
+/// Whether the node runs although `node_process::find` does not know it, for example under
+/// systemd, or after its directory was renamed. A node locks the directory of its ledger. The
+/// port is weaker evidence, because a copy of the node or another program can have it.
+bool runs_unmanaged(const gateway& at) {
+  const auto config = configs::load_node(at.directory / "node.toml");
+  if (!config) return false;
+  const auto ledger = config->data_directory / "ledger";
+  const file_descriptor lock(::open(ledger.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (!lock) return errno == EACCES && membership::is_listening(config->gateway.listen.port);
+  // A process that was just killed keeps its lock for a moment.
+  return !poll_until(milliseconds(1000), milliseconds(50), [&] {
+    return ::flock(lock.get(), LOCK_SH | LOCK_NB) == 0 || errno != EWOULDBLOCK;
+  });
+}
+
 exit_code run_down(const process_options& options, const invocation& args) {
   auto gateways = selected_gateways(options, with_retired::yes);
   if (!gateways) return report(gateways.error());
@@ -178,6 +198,15 @@ exit_code run_down(const process_options& options, const invocation& args) {
                                "the node " + at.node + " (pid " + std::to_string(process->pid())
                                    + ") did not stop in time; use --force to kill it");
       }
+    } else if (runs_unmanaged(at)) {
+      ended = false;
+      state = "still running";
+      if (!failure)
+        failure =
+            make_error(errc::unavailable,
+                       "the node " + at.node
+                           + " is running, but was not started by `tally up` of this user in "
+                             "this directory; stop it with `systemctl stop` or `kill`");
     }
     std::error_code ignored;
     if (ended) std::filesystem::remove(pid_file(at.directory), ignored);
