@@ -11,6 +11,7 @@
 #include "tools/tally/certificates/trust.hpp"
 #include "tools/tally/commands/audit/verify.hpp"
 #include "tools/tally/groups.hpp"
+#include "tools/tally/output_file.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -233,6 +234,10 @@ result<proven_consistency> make(certificate_options options, const trust_anchor&
 exit_code run(const certificate_options& options, const invocation& args) {
   if (options.table.empty() && options.id.empty())
     return report(make_error(errc::bad_config, "expected TABLE or --id"));
+  const auto writable =
+      check_not_input("--to", options.to,
+                      {options.trust.trust_file, options.trust.genesis, options.trust.epochs});
+  if (!writable) return report(writable.error());
   const auto anchor = options.trust.load(options.where.mesh);
   if (!anchor) return report(anchor.error());
   const auto proven = make(options, *anchor);

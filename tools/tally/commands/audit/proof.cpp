@@ -7,6 +7,7 @@
 #include "tools/tally/commands/audit/verify.hpp"
 #include "tools/tally/commands/settle/settle.hpp"
 #include "tools/tally/groups.hpp"
+#include "tools/tally/output_file.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -189,6 +190,10 @@ result<fetched_proof> prove_row(const proof_options& options, const trust_anchor
 using prover = result<fetched_proof> (*)(const proof_options&, const trust_anchor&);
 
 exit_code run_proof(prover prove, const proof_options& options, const invocation& args) {
+  const auto writable =
+      check_not_input("--to", options.to,
+                      {options.trust.trust_file, options.trust.genesis, options.trust.epochs});
+  if (!writable) return report(writable.error());
   const auto anchor = options.trust.load(options.where.mesh);
   if (!anchor) return report(anchor.error());
   const auto fetched = prove(options, *anchor);
@@ -207,6 +212,7 @@ struct trust_file_options {
 };
 
 result<trust_anchor> make_trust_file(const trust_file_options& options) {
+  TALLYMESH_CHECK(check_not_input("--to", options.to, {options.genesis}));
   TALLYMESH_TRY(const auto local,
                 trust_options{.genesis = options.genesis}.load(options.where.mesh));
   TALLYMESH_TRY(const auto at, find_gateway(options.where));

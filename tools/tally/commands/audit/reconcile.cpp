@@ -6,6 +6,7 @@
 #include "tools/tables/reconcile/report.hpp"
 #include "tools/tables/reconcile/workbook.hpp"
 #include "tools/tally/groups.hpp"
+#include "tools/tally/output_file.hpp"
 
 #include <algorithm>
 #include <fstream>
@@ -125,7 +126,20 @@ result<void> write_corrections(const reconcile_options& options,
   return {};
 }
 
+result<void> check_reconcile_output(const std::string& option, const std::string& file,
+                                    const row_source& source) {
+  constexpr std::string_view sqlite_prefix = "sqlite3://";
+  const auto& address = source.query.connection;
+  const auto database_file =
+      address.starts_with(sqlite_prefix) ? address.substr(sqlite_prefix.size()) : std::string();
+  return check_not_input(option, file,
+                         {source.file, source.map, database_file, source.query.password_file});
+}
+
 result<reconcile_result> run(reconcile_options options) {
+  const auto& source = options.request.source;
+  TALLYMESH_CHECK(check_reconcile_output("--report", options.report, source));
+  TALLYMESH_CHECK(check_reconcile_output("--corrections", options.corrections, source));
   if (!options.asked_node && (options.attaches_values || options.days > 0))
     return make_error(errc::bad_config, "--attach-values and --days need --open");
   TALLYMESH_TRY(auto where, pairs_of(options.conditions, "--where"));

@@ -5,6 +5,7 @@
 #include "tools/tables/source/rows.hpp"
 #include "tools/tally/commands/audit/erasure_certificate.hpp"
 #include "tools/tally/groups.hpp"
+#include "tools/tally/output_file.hpp"
 
 #include <iostream>
 
@@ -166,6 +167,10 @@ exit_code run_erase(const erase_options& options, const invocation& args) {
     return report(
         make_error(errc::bad_config, "expected TABLE and KEY with --reason, or --certificate"));
   if (options.certificate.empty()) return run_order(options, args);
+  const auto writable =
+      check_not_input("--to", options.to,
+                      {options.trust.trust_file, options.trust.genesis, options.trust.epochs});
+  if (!writable) return report(writable.error());
   const auto anchor = options.trust.load(options.where.mesh);
   if (!anchor) return report(anchor.error());
   return show_erasure({options.certificate, options.table, options.key, options.to},

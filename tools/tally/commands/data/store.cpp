@@ -9,6 +9,7 @@
 #include "tools/tables/storing/row_groups.hpp"
 #include "tools/tally/certificates/receipt_verifier.hpp"
 #include "tools/tally/groups.hpp"
+#include "tools/tally/output_file.hpp"
 
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <charconv>
@@ -476,6 +477,12 @@ result<store_result> store(const store_options& options) {
       {.retry_for = std::chrono::seconds(options.timeout_s), .on_waiting = report_waiting});
   row_feed feed(client, options, options.source);
   TALLYMESH_CHECK(feed.open(table, !options.call.empty(), is_file));
+  TALLYMESH_CHECK(check_not_input("--refused", options.refused, {options.source.map}));
+  // The refused rows may replace their source only if all its other rows get stored. A workbook
+  // can have more sheets.
+  if (options.is_dry_run || !options.part.empty() || !feed.reader->sheet().empty()) {
+    TALLYMESH_CHECK(check_not_input("--refused", options.refused, {options.source.file}));
+  }
   TALLYMESH_TRY(auto done, options.has_transactions()
                                ? send_transactions(options, table, gateways, client, feed)
                                : send_rows(options, table, gateways, feed));
