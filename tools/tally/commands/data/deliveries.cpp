@@ -181,6 +181,22 @@ result<void> read_matrix(client::connection& client, const delivery_options& opt
   return read();
 }
 
+/// A misspelt table or party matches no delivery, and must not look as if nothing were late.
+result<void> check_delivery_filters(client::connection& client,
+                                    const delivery_options& options) {
+  if (!options.table.empty()) {
+    // We ask for the rights to the table only to get the error for an unknown one.
+    const auto rights = client.access(options.table, {}, {});
+    if (!rights && rights.error().code != errc::forbidden) return rights.error();
+  }
+  if (options.recipient.empty()) return {};
+  const auto party = options.recipient.substr(options.recipient.find('@') + 1);
+  TALLYMESH_TRY(const auto known, client.parties());
+  if (std::ranges::count(known.parties, party, &api::party_summary::party) > 0) return {};
+  return make_error(errc::not_found, "--recipient: there is no party " + printable(party)
+                                         + "; expected a party or account@party");
+}
+
 cell cell_of(const delivery& delivery, std::int64_t now) {
   static const std::map<std::string, std::string> words = {{"handed_over", "handed over"},
                                                            {"party_left", "party left"}};
@@ -256,6 +272,9 @@ exit_code run_deliveries(const delivery_options& options, const invocation& args
   const auto read = read_matrix(client, options, now, all);
   if (!read) return report(read.error());
   all.finish();
+  if (all.records.empty())
+    if (const auto checked = check_delivery_filters(client, options); !checked)
+      return report(checked.error());
   if (args.json())
     print_json(as_json(all, now));
   else if (all.records.empty())
