@@ -65,6 +65,8 @@ struct store_result {
   std::string encoding; ///< of the file
   std::string sheet;    ///< as row_reader names it
   footer_list footers;
+  /// Of the steps after storing. They must not hide what was stored and refused.
+  std::vector<error> failures;
 };
 
 constexpr std::size_t refused_shown = 10;
@@ -192,9 +194,11 @@ result<void> check_discrepancy(const store_options& options, const gateway& at) 
 result<void> link_correction(const std::string& id, const gateway& at,
                              const load_summary& done) {
   if (done.first_stored.empty()) return {};
-  std::string operations;
-  for (const auto& each : done.first_stored)
+  std::string operations, arguments;
+  for (const auto& each : done.first_stored) {
     operations += each;
+    arguments += " " + each;
+  }
   client::connection client(at.target);
   const auto receipt =
       perform(client, {"reconciliation", "link", {{"id", id}, {"operations", operations}}});
@@ -202,7 +206,7 @@ result<void> link_correction(const std::string& id, const gateway& at,
   return make_error(errc::conflict,
                     grouped(done.stored) + " stored, but not linked: "
                         + (receipt ? receipt->explanation() : receipt.error().context)
-                        + "; run: tally discrepancy link " + id + " " + done.first_stored[0]);
+                        + "; run: tally discrepancy link " + id + arguments);
 }
 
 /// 0 if the row has an invalid field or no valid key. Such a row will be refused anyway.
@@ -490,14 +494,17 @@ result<store_result> store(const store_options& options) {
   for (auto& each : done.first_refused)
     if (each.outcome == "settled")
       each.why += "; find it with `tally settle statement`, then run `tally settle dispute`";
-  if (!options.corrects.empty()) {
-    TALLYMESH_CHECK(link_correction(options.corrects, gateways.front(), done));
-  }
+  std::vector<error> failures;
   if (!options.refused.empty()) {
-    TALLYMESH_CHECK(write_refused(feed.source, done.first_refused, options.refused));
+    const auto written = write_refused(feed.source, done.first_refused, options.refused);
+    if (!written) failures.push_back(written.error());
+  }
+  if (!options.corrects.empty()) {
+    const auto linked = link_correction(options.corrects, gateways.front(), done);
+    if (!linked) failures.push_back(linked.error());
   }
   return store_result{std::move(done), feed.reader->encoding(), feed.reader->sheet(),
-                      feed.reader->footers()};
+                      feed.reader->footers(), std::move(failures)};
 }
 
 exit_code run_store(const store_options& options, const invocation& args) {
@@ -514,6 +521,9 @@ exit_code run_store(const store_options& options, const invocation& args) {
     if (outcome->footers.count > 0) std::cout << outcome->footers.summary() << '\n';
     if (options.verify.is_on) std::cout << "verified: a quorum has signed each receipt\n";
   }
+  for (const auto& each : outcome->failures)
+    report(each);
+  if (!outcome->failures.empty()) return exit_code::failed;
   return outcome->done.refused > 0 ? exit_code::differs : exit_code::ok;
 }
 
