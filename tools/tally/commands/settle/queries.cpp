@@ -46,9 +46,11 @@ result<book_reader> book_reader::open(const settle_options& options) {
   TALLYMESH_TRY(const auto at, find_gateway(options.where));
   book_reader reader{client::connection(at.target)};
   TALLYMESH_TRY(const auto currencies, list_table(reader.client, "settlement.currencies"));
-  for (const auto& each : currencies)
+  for (const auto& each : currencies) {
+    reader.limits_[text_at(each, "currency")] = text_at(each, "limit");
     reader.decimals_[text_at(each, "currency")] = static_cast<std::size_t>(
         std::clamp<std::int64_t>(number_at(each, "decimals"), 0, settlement_scale));
+  }
   return reader;
 }
 
@@ -72,11 +74,9 @@ std::string book_reader::money_of(const std::string& currency,
   return money_text(amount, found == decimals_.end() ? settlement_scale : found->second);
 }
 
-std::string book_reader::default_limit(const std::string& code) {
-  const auto rows = list_table(client, "settlement.currencies");
-  for (const auto& each : rows ? *rows : std::vector<json::value>())
-    if (text_at(each, "currency") == code) return text_at(each, "limit");
-  return "0";
+std::string book_reader::default_limit(const std::string& code) const {
+  const auto found = limits_.find(code);
+  return found == limits_.end() ? "0" : found->second;
 }
 
 result<std::string> book_reader::one_currency(const std::string& requested) const {

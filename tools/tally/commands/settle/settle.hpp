@@ -26,7 +26,7 @@ public:
     return money_of(text_at(row, "currency"), text_at(row, field, "0"));
   }
   std::string money_of(const std::string& currency, const std::string& amount) const;
-  std::string default_limit(const std::string& code);
+  std::string default_limit(const std::string& code) const;
   /// `requested`, or else the only currency. Errors: bad_config, if the mesh has several.
   result<std::string> one_currency(const std::string& requested) const;
   /// The statements between two parties, one for each currency in which they have settled.
@@ -41,6 +41,7 @@ public:
 private:
   explicit book_reader(client::connection to) : client(std::move(to)) {}
   std::map<std::string, std::size_t> decimals_; ///< by currency
+  std::map<std::string, std::string> limits_;   ///< the default of each currency
 };
 
 /// The rows in this currency. An empty one stands for all.
