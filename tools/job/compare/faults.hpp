@@ -14,7 +14,8 @@ std::string_view row_code(const std::string& code);
 /// Empty if the fault is about the whole row.
 std::string column_at_fault(const json::value& request, const row_difference& row);
 
-/// The code of a difference without fields: its kind, "lost_zeros", or that of its problem.
+/// The code of a difference, whatever its fields: its kind, "lost_zeros", or for an unreadable
+/// row the code of the reader.
 std::string_view code_of(const row_difference& row);
 
 } // namespace tallymesh::tally::job

@@ -29,7 +29,7 @@ std::string shortened(std::string_view text) {
          + (text.size() > max_shown_bytes ? "…" : "");
 }
 
-/// Empty unless the file is a workbook. The visible ones come first.
+/// Empty unless the file is a workbook. The visible sheets come first.
 json::array sheet_names() {
   json::array names;
   const auto plain = plain_file_of(uploaded_file);

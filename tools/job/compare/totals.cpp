@@ -38,8 +38,8 @@ struct currency_totals {
   }
 };
 
-/// Of a row of the file. A file without a column for it has the table's currency, if the table
-/// has only one.
+/// The currency of a row of the file, or nothing if it is not known. If the file has no column
+/// for it and all rows on the chain have the same currency, we assume that one.
 std::optional<std::string> currency_in_file(const compared_file& compared,
                                             const currency_totals& totals,
                                             const json::value& cells) {

@@ -59,7 +59,8 @@ failure_report reduce_failure(const script& original, const simulated_outcome& f
                               bool check_order) {
   failure_report report{original, failed};
   report.reduced = reduce(original, [&](const script& candidate) {
-    // For example, `add n5` is refused once `add n6` has been removed.
+    // Removing a statement can make the script invalid. For example, the parser refuses
+    // `add n5` once `add n6` has been removed.
     if (!parse_script(candidate.text(), candidate.file)) return false;
     auto shown = failing_run(candidate, failed, check_order);
     if (shown) report.shown = std::move(*shown);

@@ -14,8 +14,8 @@ struct failure_report {
   simulated_outcome shown; ///< a run of the reduced script
 };
 
-/// Reduces the script to the shortest one that still fails the same check, with the same seed
-/// or one of the next few. `check_order` as in the failed run.
+/// Removes statements as long as the script still fails the same check, with the same seed or
+/// one of the next few. `check_order` must be that of the failed run.
 failure_report reduce_failure(const script& original, const simulated_outcome& failed,
                               bool check_order);
 

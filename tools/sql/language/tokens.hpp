@@ -35,7 +35,7 @@ struct statement_list {
 };
 statement_list split_statements(std::string_view text);
 
-/// Thrown by token_cursor, and caught inside `translate`.
+/// Thrown by token_cursor and the translator, and caught inside `translate`.
 struct syntax_error {
   std::string message;
 };
@@ -53,7 +53,8 @@ public:
   std::string accept_any(std::initializer_list<std::string_view> choices);
   void expect(std::string_view expected);
   std::string expect_name();
-  /// Beside a dot, reserved words are names, too.
+  /// Like `expect_name`, but also takes a reserved word. It is for places where only a name can
+  /// stand, such as beside a dot or after AS.
   std::string expect_word();
 
   /// The text from this token to the last one that was taken.

@@ -16,11 +16,11 @@ namespace tallymesh::tally::sql {
 
 struct expression {
   enum class form {
-    other,     ///< gives a datum, like all but `condition`
+    other,     ///< gives a datum, like all but `condition` and `interval`
     condition, ///< gives SQLite's own 0 or 1
     column,    ///< only a name
     integer,   ///< only digits; in ORDER BY and GROUP BY, the position of a column
-    now,       ///< the text 'now'; in a table, this text is no time
+    now,       ///< the literal 'now', which is the time of the query where a time is expected
     interval,  ///< no value, but an operand of + and -
   };
 

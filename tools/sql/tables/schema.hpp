@@ -9,7 +9,8 @@
 
 namespace tallymesh::tally::sql {
 
-/// Names of fields begin with a letter, so they differ from these.
+/// The columns that describe a change. They cannot collide with a field, because names of
+/// fields begin with a letter.
 inline constexpr char changed_at_column[] = "_changed_at", changed_by_column[] = "_changed_by",
                       change_column[] = "_change", version_column[] = "_version",
                       height_column[] = "_height", operation_column[] = "_operation";
@@ -38,10 +39,13 @@ struct table_schema {
   std::vector<column_numbers> indexes;
   std::uint64_t rows = 0; ///< that the table has now, visible or not
   bool has_all_rows = true;
-  std::string earlier_version = {}; ///< describes it, if the columns are those of one
+  /// Empty unless the columns are those of an earlier version of the contract. It then
+  /// describes that version for the user.
+  std::string earlier_version = {};
 };
 
-/// By the contract that is in force now, or with the fields that the table had at `height`.
+/// Takes the columns from the contract that is in force now. With `height`, they are the fields
+/// that the table had then.
 /// Errors: those of table_at; not_found, forbidden.
 result<table_schema> read_schema(client::connection& client, const api::table_list& tables,
                                  const table_reference& source,

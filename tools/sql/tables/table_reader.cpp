@@ -15,7 +15,8 @@ using contracts::field_kind;
 constexpr std::uint64_t request_cost = 500, json_row_cost = 4;
 /// Even a small table gets a few requests.
 constexpr std::uint64_t min_budget = 8 * request_cost;
-/// An index is used only if the table has fewer changes since the height of the query.
+/// An index is used only if the table has fewer changes than this since the height of the
+/// query.
 constexpr std::size_t max_recent_changes = 50;
 constexpr std::size_t unused = SIZE_MAX;
 

@@ -11,7 +11,8 @@ namespace tallymesh::tally::sql {
 
 using arguments = std::span<const datum_view>;
 
-/// Days differ in length where clocks change, and months everywhere.
+/// A distance in time. Its units cannot be converted into each other, because months differ in
+/// length, and so do days where the clocks change.
 struct interval {
   enum class unit { months, days, microseconds };
 

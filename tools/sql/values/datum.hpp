@@ -25,7 +25,7 @@ enum class kind : std::uint8_t {
   bytes,        ///< in hexadecimal
   extreme, ///< a float that no decimal can hold, such as 1e+300 or NaN; it is only compared
   null,    ///< SQLite gets its own NULL instead
-  hidden,  ///< SQLite never gets it; if it is encrypted, the content says why
+  hidden,  ///< SQLite never gets it; the content says why, unless a right hides it
 };
 
 inline kind kind_of(datum_view value) {

@@ -19,7 +19,8 @@ struct query_state {
   /// The first error. A collation cannot return an error, so the query's rows are valid only if
   /// this is empty at the end.
   std::optional<error> failure{};
-  std::set<std::string, std::less<>> currencies{}; ///< those to which sums point
+  /// Owns the currencies of running sums, because SQLite runs no destructor for their state.
+  std::set<std::string, std::less<>> currencies{};
 
   /// Keeps the error and interrupts the query.
   void fail(error reason);

@@ -301,7 +301,8 @@ void parser::read_load(words& words, load& into) {
                        : "after the rate may stand size, from and until, in this order");
 }
 
-/// `lasting` is null if no `for` may follow. It is not written here.
+/// `lasting` only says whether a `for` may follow: it is null if not. The caller reads the
+/// `for`.
 void parser::read_quality(words& words, line_quality& into, std::optional<duration>* lasting) {
   bool any = false;
   while (!words.failed() && !words.at_end()) {
@@ -668,8 +669,8 @@ void parser::check_members() {
 void parser::check_byzantine() {
   const auto unreliable = script_.unreliable();
   if (unreliable.size() <= script_.faulty()) return;
-  // To tolerate f faulty nodes, a mesh needs 3f + 1 voters, besides the nodes that do not count
-  // among its fewest voters.
+  // The error says how many nodes the script needs: 3f + 1 voters for its f faulty nodes, plus
+  // the added and removed nodes, which `fewest_voters` does not count.
   for (const auto& each : script_.statements)
     if (makes_faulty(each.does.kind))
       return fail(each.line, 1,

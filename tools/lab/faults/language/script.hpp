@@ -143,7 +143,8 @@ enum class check : std::uint8_t {
 constexpr std::size_t check_count = static_cast<std::size_t>(check::quiet) + 1;
 std::string_view to_string(check kind);
 std::string_view to_string(verb kind);
-/// Whether the nodes of such an act count as faulty. The script must give those by number.
+/// Whether the nodes of such an act count as faulty. The script must name each of them, and
+/// cannot write `leader` or `random`.
 bool makes_faulty(verb kind);
 bool changes_members(verb kind);
 std::string_view to_string(disk_fault kind);
@@ -206,7 +207,7 @@ struct statement {
 struct script {
   std::string file;
   std::string name;
-  std::vector<std::string> about; ///< the comment lines before the first statement
+  std::vector<std::string> about; ///< the comment lines above the line `nodes`
   std::uint16_t nodes = 4;
   std::size_t nodes_line = 0, nodes_column = 1; ///< position of this statement
   std::uint64_t seed = 1;

@@ -75,7 +75,7 @@ private:
   const script& script_;
   const clock::time_point began_;
   mutable std::mutex guard_;        ///< protects everything below
-  std::condition_variable changed_; ///< of `stopping_`, or a round has gone on
+  std::condition_variable changed_; ///< notified when we stop, or a round has a new call
   bool stopping_ = false;
   simulation::random_source chance_;
   std::uint64_t rounds_ = 0, settled_ = 0;
@@ -83,7 +83,8 @@ private:
   client_history history_;
 };
 
-/// The limit of the field in the contract. Larger sizes are cut to it.
+/// Larger sizes are cut to this, so that they fit the field `filler`, which takes 4,096
+/// characters (see the contract in real_mesh.cpp).
 constexpr std::uint64_t max_filler_bytes = 4000;
 /// A line of NDJSON that stores one row.
 std::string operation_line(const std::string& id, std::uint64_t size_bytes);

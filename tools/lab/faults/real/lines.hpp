@@ -19,6 +19,7 @@ public:
   lines& operator=(const lines&) = delete;
 
   /// Opens and returns a port for connections from `from` to `to`. `target`: the port of `to`.
+  /// Call it before start(), because the thread reads the list of ports without a lock.
   result<std::uint16_t> add(std::uint16_t from, std::uint16_t to, std::uint16_t target);
   /// Forwards connections to this port to another target, and closes those to the old one. 0:
   /// refuses connections.

@@ -297,8 +297,8 @@ void real_run::play() {
   for (const auto& each : acts_)
     at(began_ + each.when, [this, &each] { carry_out(each); });
   // Healing waits for open `live` checks, which would always pass afterwards. It also waits for
-  // killed actors, because their supervisor must restart them without help. And it
-  // waits for acts that are overdue, because this thread was busy.
+  // killed actors, because their supervisor must restart them without help. And it waits for
+  // acts that are overdue, because this thread was busy.
   const auto healing = began_ + script_.heal;
   const auto waits = [&] {
     return !live_checks_.empty() || actors_down_ > 0
@@ -684,7 +684,8 @@ void real_run::kill_actor(std::uint16_t node, const std::string& actor) {
   check_actor(*done, mesh_->process_of(node), clock::now());
 }
 
-/// Repeats itself until the actor runs again or its node has ended.
+/// Repeats itself until the actor runs again or its node has ended. If that takes too long, the
+/// run fails.
 void real_run::check_actor(const actor_killer::killed& victim, pid_t process,
                            clock::time_point since) {
   const bool gone = !mesh_->running(victim.node) || mesh_->process_of(victim.node) != process;
@@ -877,8 +878,8 @@ void real_run::settle() {
     why = why_not_settled();
     if (why.empty()) break;
     if (clock::now() > end) {
-      // The reason has the heights or the number of open operations, so we take another reason
-      // than at the last deadline for progress.
+      // The text of the reason contains the heights or the number of open operations. So if it
+      // differs from that at the last deadline, we assume that the mesh makes progress.
       if (why == before || extensions == max_extensions) break;
       ++extensions;
       before = why;
@@ -1120,7 +1121,8 @@ static void write_reduced(const script& original, const real_options& options,
   quietly.stop = [&] { return clock::now() > end || (options.stop && options.stop()); };
   const auto broken = failed.findings.front().violated;
   const auto fails_too = [&](const script& shorter) {
-    // For example, balances_zero is refused without calls.
+    // Removing a statement can make the script invalid. For example, the parser refuses
+    // balances_zero without calls.
     if (quietly.stop() || !parse_script(shorter.text(), shorter.file)) return false;
     if (options.tell)
       options.tell("trying with " + std::to_string(shorter.statements.size()) + " lines");
