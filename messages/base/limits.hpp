@@ -43,8 +43,9 @@ constexpr std::size_t max_execution_part_bytes = 1024 * 1024;
 /// What one request for history or for a checkpoint returns, in parts of the same size: at
 /// least a block with its execution and its batches.
 constexpr std::size_t max_history_bytes = max_execution_bytes + 4 * max_block_payload_bytes;
-/// In one call of `decode`, be it of a message or of a stored record, and in one batch. Needed
-/// because a value that is encoded in one byte takes 40 in memory.
+/// In one message, and in any one list. A value that is encoded in one byte takes 40 in memory.
+/// A type that collects parts which were checked one by one needs its own `max_values`, as
+/// `execution` has, or must keep these parts encoded.
 constexpr std::size_t max_decoded_values = 512 * 1024;
 /// How long an operation may stay valid, counted from the time of its block. A gateway allows a
 /// day by its own clock.

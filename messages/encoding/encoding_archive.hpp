@@ -123,13 +123,13 @@ public:
   std::size_t left() const { return in_.size(); }
 
   int depth = 0; ///< of nested values
-  std::size_t values = 0;
+  std::size_t values = 0, max_values = limits::max_decoded_values;
   /// Lives while one `value` is decoded, and enforces the limits on their depth and number.
   struct nesting {
     encoding_reader& in;
     explicit nesting(encoding_reader& reader) : in(reader) {
       if (++in.depth > max_value_depth) throw malformed_bytes{"nested too deeply"};
-      if (++in.values > limits::max_decoded_values) throw malformed_bytes{"too many values"};
+      if (++in.values > in.max_values) throw malformed_bytes{"too many values"};
     }
     ~nesting() { --in.depth; }
   };
@@ -225,6 +225,10 @@ template <class T, class Accept>
 void load_elements(encoding_reader& in, std::vector<T>& elements, Accept accept) {
   const auto min_bytes = min_encoded_bytes<T>();
   const auto count = in.reserve(min_bytes);
+  // Values are counted only as they are read, but the memory for all is allocated first.
+  if constexpr (std::same_as<T, value>) {
+    if (count > limits::max_decoded_values) throw malformed_bytes{"too many values"};
+  }
   elements.clear();
   elements.reserve(count);
   for (std::size_t i = 0; i < count; ++i) {
@@ -394,6 +398,7 @@ template <class T>
 result<T> decode(bytes_view raw) {
   try {
     encoding_reader reader(raw);
+    if constexpr (requires { T::max_values; }) reader.max_values = T::max_values;
     T object;
     reader(object);
     if (reader.left() != 0) throw malformed_bytes{"trailing bytes"};

@@ -244,6 +244,10 @@ struct execution {
   std::optional<std::int64_t> resume_after_ms = {};
   digest salt = {}; ///< of the block; only nodes may know it (S37.1)
 
+  /// For `decode`, which must accept all that a block can produce. Events and results count
+  /// towards the bytes that their block changes, and each of their values takes at least one.
+  static constexpr std::size_t max_values = limits::max_block_change_bytes;
+
   template <class Archive>
   void serialize(Archive& a) {
     a(height, block, time_ms, receipts, changes, previous, usage, resume_after_ms, salt);

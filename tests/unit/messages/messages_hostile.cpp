@@ -193,6 +193,26 @@ BOOST_AUTO_TEST_CASE(a_batch_needs_no_memory_for_the_values_of_its_operations) {
   BOOST_TEST((opened.value()->content.operations[0].arguments == x.operations[0].arguments));
 }
 
+BOOST_AUTO_TEST_CASE(an_execution_is_read_although_its_events_have_many_values_in_all) {
+  execution block;
+  block.receipts.resize(70);
+  for (auto& each : block.receipts)
+    put(each.events.emplace_back().fields, "list", value_list(8000));
+  const auto raw = encode(block);
+  const auto decoded = decode<execution>(raw);
+  BOOST_REQUIRE(decoded.has_value());
+  BOOST_TEST((encode(*decoded) == raw));
+}
+
+BOOST_AUTO_TEST_CASE(a_list_of_too_many_values_is_refused_without_allocating) {
+  execution block;
+  put(block.receipts.emplace_back().events.emplace_back().fields, "list",
+      value_list(limits::max_decoded_values + 1));
+  const auto raw = encode(block);
+  BOOST_TEST(!decode<execution>(raw));
+  BOOST_TEST(allocated_by([&] { (void)decode<execution>(raw); }) < 2 * fixed_overhead);
+}
+
 BOOST_AUTO_TEST_CASE(arguments_are_accepted_exactly_if_they_can_be_decoded_later) {
   sampler random(9);
   std::size_t accepted = 0, refused = 0;
