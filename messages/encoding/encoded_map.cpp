@@ -2,6 +2,8 @@
 
 #include "messages/encoding/encoding_archive.hpp"
 
+#include <utility>
+
 namespace tallymesh {
 
 encoded_map::encoded_map(const value_map& map) {
@@ -86,7 +88,11 @@ static void check_map(encoding_reader& in) {
 
 void load(encoding_reader& in, encoded_map& map) {
   const auto start = in.rest();
+  // The limit on values protects memory, and these are built only later, one map at a time. So
+  // each map is counted alone. Otherwise valid operations could form an invalid batch.
+  const auto values_before = std::exchange(in.values, std::size_t{0});
   check_map(in);
+  in.values = values_before;
   map = encoded_map::adopt(in.keep(start.first(start.size() - in.left())));
 }
 

@@ -173,9 +173,6 @@ batch_ptr submissions::next_batch(batch empty, std::size_t max_bytes, std::size_
     }
     auto& next = author.queue.front();
     auto& entry = *next.entry;
-    // Peers decode only a limited number of values in one batch, and another node has chosen
-    // those of a forwarded batch. Each value takes at least a byte, so we limit the bytes.
-    if (next.op.carried) max_bytes = std::min(max_bytes, limits::max_decoded_values);
     size += entry.size_bytes;
     weight += weight_of(rows_in(next.op), next.op.signatures());
     for (const auto& each : next.rest)

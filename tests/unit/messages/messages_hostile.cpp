@@ -213,6 +213,17 @@ BOOST_AUTO_TEST_CASE(a_list_of_too_many_values_is_refused_without_allocating) {
   BOOST_TEST(allocated_by([&] { (void)decode<execution>(raw); }) < 2 * fixed_overhead);
 }
 
+BOOST_AUTO_TEST_CASE(valid_operations_form_a_valid_batch_however_many_values_they_have) {
+  batch x{0, 0, 1, {}, {operation{}}};
+  x.operations[0].arguments = {{"list", value_list(200000)}};
+  x.operations = std::vector<operation>(3, x.operations[0]);
+  const shared_bytes body = encode(x);
+  result<batch_ptr> opened;
+  BOOST_TEST(allocated_by([&] { opened = open_batch(body, {}); }) < body.size());
+  BOOST_TEST(opened.has_value());
+  BOOST_TEST(open_frame(make_frame(carry_request{x.operations}, 1)).has_value());
+}
+
 BOOST_AUTO_TEST_CASE(arguments_are_accepted_exactly_if_they_can_be_decoded_later) {
   sampler random(9);
   std::size_t accepted = 0, refused = 0;
