@@ -165,6 +165,29 @@ result<bool> is_valid(const byte_source& file, const std::string& encoding) {
   return rest.empty() && to_utf8.invalid_bytes() == 0;
 }
 
+/// For a file that is not UTF-8 as a whole. The accented letters of UTF-8 are also everyday
+/// characters of GB18030 and Big5, so one line in Latin-1 can make a Western text look Chinese.
+/// We compare the runs of bytes outside ASCII: those that are valid UTF-8 and stand beside a
+/// plain letter, and those that are invalid. Runs cut by a block are too few to matter.
+result<bool> is_mostly_utf8(const byte_source& file) {
+  std::uint64_t in_words = 0, invalid = 0;
+  TALLYMESH_CHECK(each_block(file, [&](std::string_view block) {
+    for (std::size_t i = 0; i < block.size(); ++i) {
+      if (!is_high(block[i])) continue;
+      const auto start = i;
+      while (i < block.size() && is_high(block[i]))
+        ++i;
+      if (!is_utf8(block.substr(start, i - start)))
+        ++invalid;
+      else if ((start > 0 && is_letter(block[start - 1]))
+               || (i < block.size() && is_letter(block[i])))
+        ++in_words;
+    }
+    return true;
+  }));
+  return in_words > invalid;
+}
+
 /// For a file with zero bytes: the byte order, if it is UTF-16. There, each separator, quote
 /// and line end is paired with a zero byte, whose side shows the order. None if at least half
 /// of them lack it, as in a file of another encoding that just contains a NUL.
@@ -236,6 +259,10 @@ result<recognised_encoding> recognise_encoding(const byte_source& file) {
     return unclear(findings.sample, std::string(utf8), "GB18030");
   }
   bool maybe_gb18030 = gb18030 >= likely, maybe_big5 = big5 >= likely;
+  if (maybe_gb18030 || maybe_big5) {
+    TALLYMESH_TRY(const bool is_damaged_utf8, is_mostly_utf8(file));
+    if (is_damaged_utf8) maybe_gb18030 = maybe_big5 = false;
+  }
   if (maybe_gb18030) {
     TALLYMESH_TRY(maybe_gb18030, is_valid(file, "GB18030"));
   }

@@ -228,6 +228,15 @@ BOOST_AUTO_TEST_CASE(western_letters_are_not_taken_for_big5) {
                  .starts_with("f: the encoding is unclear"));
 }
 
+BOOST_AUTO_TEST_CASE(utf8_with_a_line_in_latin1_is_not_taken_for_chinese) {
+  const std::string names = "a\nRené\nZürich\nJosé\nMálaga\nZoé\nKöln\nÖzil\n";
+  BOOST_TEST(recognised(names + encoded("Müller\n", "ISO-8859-1"))
+                 .starts_with("f: the text is neither UTF-8 nor "));
+  // Here the first two rows are valid UTF-8 by chance, but stand beside no letter.
+  BOOST_TEST(recognised(encoded("a\n小学\n医药\n中学\n银行\n", "GB18030"))
+             == R"(GB18030: {"a":"小学"})");
+}
+
 BOOST_AUTO_TEST_CASE(a_mark_at_the_beginning_does_not_make_the_rest_valid) {
   auto text = "\xFF\xFE" + encoded("a\n1\n2\n", "UTF-16LE");
   text.insert(text.size() - 2, "\x00\xD8", 2); // half of a character
