@@ -34,8 +34,11 @@ result<std::size_t> read_some(int file, std::uint64_t offset, std::span<char> ou
 }
 
 byte_source source_of(std::shared_ptr<file_descriptor> file) {
-  return [file](std::uint64_t offset, std::span<char> out) {
-    return read_some(file->get(), offset, out);
+  // Another program may have read the beginning of standard input. A pipe has no position.
+  const auto position = ::lseek(file->get(), 0, SEEK_CUR);
+  const auto start = static_cast<std::uint64_t>(std::max<off_t>(position, 0));
+  return [file, start](std::uint64_t offset, std::span<char> out) {
+    return read_some(file->get(), start + offset, out);
   };
 }
 

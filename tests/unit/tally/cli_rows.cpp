@@ -4,7 +4,9 @@
 
 #include <algorithm>
 #include <boost/test/unit_test.hpp>
+#include <cstdio>
 #include <iconv.h>
+#include <unistd.h>
 
 namespace cli_rows_tests {
 
@@ -161,6 +163,23 @@ BOOST_AUTO_TEST_CASE(a_row_of_too_many_fields_is_refused) {
   BOOST_TEST(got.objects.size() == 1u);
   BOOST_REQUIRE(got.problems.size() == 1u);
   BOOST_TEST(got.problems[0] == "2: more than 1024 fields");
+}
+
+BOOST_AUTO_TEST_CASE(standard_input_is_read_from_its_position) {
+  std::FILE* const file = std::tmpfile();
+  BOOST_REQUIRE(file != nullptr);
+  BOOST_REQUIRE(::write(::fileno(file), "title\na\n1\n", 10) == 10);
+  BOOST_REQUIRE(::lseek(::fileno(file), 6, SEEK_SET) == 6);
+  const int original = ::dup(STDIN_FILENO);
+  ::dup2(::fileno(file), STDIN_FILENO);
+  const auto input = text::standard_input();
+  ::dup2(original, STDIN_FILENO);
+  ::close(original);
+  std::fclose(file);
+
+  std::string content(16, '\0');
+  content.resize(input(0, content).value());
+  BOOST_TEST(content == "a\n1\n");
 }
 
 BOOST_AUTO_TEST_CASE(a_first_line_that_names_no_fields_is_refused) {
