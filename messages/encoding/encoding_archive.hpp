@@ -30,10 +30,6 @@ struct malformed_bytes {
   explicit malformed_bytes(error reason) : why(std::move(reason)) {}
 };
 
-/// The longest encoding of an element that a list of T may hold.
-template <class T>
-constexpr std::size_t max_encoded_bytes = SIZE_MAX;
-
 class encoding_writer
     : public cereal::OutputArchive<encoding_writer, cereal::AllowEmptyClassElision> {
 public:
@@ -233,10 +229,7 @@ void load_elements(encoding_reader& in, std::vector<T>& elements, Accept accept)
   elements.reserve(count);
   for (std::size_t i = 0; i < count; ++i) {
     in.release(min_bytes);
-    const auto before = in.left();
     in(elements.emplace_back());
-    if (before - in.left() > max_encoded_bytes<T>)
-      throw malformed_bytes{make_error(errc::too_large, "an element of a list is too long")};
     accept();
   }
 }

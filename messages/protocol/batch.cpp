@@ -5,9 +5,6 @@
 
 namespace tallymesh {
 
-template <>
-constexpr std::size_t max_encoded_bytes<operation> = limits::max_operation_bytes;
-
 account_id author_of(const operation& operation, node_index lane) {
   auto name = std::string_view(operation.author).substr(0, limits::max_name_bytes);
   while (!is_utf8(name)) // cut inside a character: a receipt must hold valid text
