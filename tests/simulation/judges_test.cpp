@@ -2,6 +2,7 @@
 #define BOOST_TEST_MODULE simulation_judges
 #include "tools/lab/simulator/checker/checker.hpp"
 #include "tools/lab/simulator/quick_credentials.hpp"
+#include "tools/lab/simulator/world/stage.hpp"
 
 #include <boost/test/unit_test.hpp>
 
@@ -129,4 +130,21 @@ BOOST_AUTO_TEST_CASE(a_link_with_eight_bad_signatures_in_100_ms_may_be_ignored) 
   BOOST_TEST(after_eight(199, 2) == "");
   BOOST_TEST(after_eight(200, 2) == "what contradicts is reported"); // seven count
   BOOST_TEST(after_eight(103, 3) == "what contradicts is reported"); // another link
+}
+
+BOOST_AUTO_TEST_CASE(a_violation_that_a_script_reports_counts_after_a_recovery) {
+  const auto script = std::make_shared<direction>();
+  script->heal_us = 3'000'000;
+  script->settle_within_us = 60'000'000;
+  script->watch_silence = false;
+  script->begin = [](stage& mesh) {
+    mesh.at(1'000'000, [&mesh] { mesh.recover({0, 1, 2, 3}); });
+    mesh.at(2'000'000, [&mesh] { mesh.report(1, "bounded_memory", "holds too much"); });
+  };
+  script->finish = [](stage&) {};
+  options scripted;
+  scripted.directed = script;
+  const auto done = simulation::run(scripted);
+  BOOST_TEST_REQUIRE(done.violations.size() == 1u);
+  BOOST_TEST(done.violations.front().rule == "bounded_memory");
 }

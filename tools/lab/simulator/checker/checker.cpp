@@ -45,11 +45,15 @@ static bool holds_after_a_plan(std::string_view rule) {
 }
 
 void checker::report(int node, std::string rule, std::string text) {
-  // With `treason_`, f + 1 nodes are faulty, so no other rule can be expected to hold.
-  if (treason_ && rule != halts_at_a_contradiction) return;
   // After a recovery plan, only some rules still hold for single nodes. Violations of the
   // `whole_mesh` (a negative number) always count.
   if (is_ended_ && node >= 0 && !holds_after_a_plan(rule)) return;
+  report_for_run(node, std::move(rule), std::move(text));
+}
+
+void checker::report_for_run(int node, std::string rule, std::string text) {
+  // With `treason_`, f + 1 nodes are faulty, so no other rule can be expected to hold.
+  if (treason_ && rule != halts_at_a_contradiction) return;
   first_->found_.push_back({now_ms_, node, std::move(rule), std::move(text)});
 }
 

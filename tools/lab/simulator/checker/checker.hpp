@@ -86,6 +86,8 @@ public:
                 const std::function<bool(const digest&)>& elsewhere);
 
   void report(int node, std::string rule, std::string text);
+  /// For a rule that belongs to no epoch, and so still holds after `end_by`.
+  void report_for_run(int node, std::string rule, std::string text);
   bool failed() const { return !first_->found_.empty(); }
   const std::vector<violation>& found() const { return found_; }
   /// Nodes that halted as S10.6 requires.

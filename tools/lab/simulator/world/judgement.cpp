@@ -121,8 +121,8 @@ void world::watch_silence() {
         return checker_.report(process->node(), rule_name::quiet_when_idle,
                                "still " + process->last_deed());
       if (const auto source = process->source(); source && !checker_.is_honest(*source))
-        return checker_.report(process->node(), "a silent source is replaced",
-                               "still follows n" + std::to_string(*source));
+        return checker_.report_for_run(process->node(), "a silent source is replaced",
+                                       "still follows n" + std::to_string(*source));
       // An idle node sends each peer a status every second or 2Δ, whichever is shorter (S14.1),
       // and one announcement a second. The `+ 2` allows for one more of each at the very start
       // of the watch.

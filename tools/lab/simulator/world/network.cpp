@@ -25,9 +25,9 @@ bool world::connected(node_index a, node_index b) {
 void world::transmit(process& sender, node_index recipient, const packet_ptr& packet,
                      std::uint32_t epoch) {
   if (recipient >= size_ || recipient == sender.node())
-    return checker_.report(sender.node(), "messages go to peers",
-                           "to n" + std::to_string(recipient) + ": "
-                               + describe(packet->content));
+    return checker_.report_for_run(sender.node(), "messages go to peers",
+                                   "to n" + std::to_string(recipient) + ": "
+                                       + describe(packet->content));
   if (sender.honest())
     post(sender.node(), recipient, packet, epoch);
   else

@@ -25,7 +25,7 @@ public:
     home_.note(nullptr, [&] { return text; });
   }
   void report(int node, std::string rule, std::string text) {
-    home_.checker_.report(node, std::move(rule), std::move(text));
+    home_.checker_.report_for_run(node, std::move(rule), std::move(text));
   }
 
   // lines, in one direction; a line that was cut twice must be mended twice
