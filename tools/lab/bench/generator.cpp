@@ -86,6 +86,10 @@ load_result generator::run(const std::string& title, record_range records, doubl
     }
     bar.update(out.operations);
   }
+  // The first request of an open loop is due at once, so n requests span only n - 1 intervals.
+  // Without the last interval, the caller would measure a higher rate than was offered.
+  while (rate > 0 && now_s() < due_s())
+    receive(due_s() - now_s(), finished);
   return out;
 }
 

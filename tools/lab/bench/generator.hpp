@@ -23,6 +23,7 @@ public:
 
   /// Sends `records`, or as many as are due within `seconds`, and waits for all responses.
   /// `rate`: operations a second; 0 for a closed loop. Reads choose from `records.among`.
+  /// An open loop lasts at least until the next request would be due.
   load_result run(const std::string& title, record_range records, double seconds = INFINITY,
                   double rate = 0);
 
