@@ -148,3 +148,16 @@ BOOST_AUTO_TEST_CASE(a_violation_that_a_script_reports_counts_after_a_recovery) 
   BOOST_TEST_REQUIRE(done.violations.size() == 1u);
   BOOST_TEST(done.violations.front().rule == "bounded_memory");
 }
+
+BOOST_AUTO_TEST_CASE(a_forged_certificate_is_a_violation_also_after_a_genuine_one) {
+  const auto block = block_of({});
+  certificate genuine{item_kind::finalize, 1, block->id, {}};
+  for (node_index signer = 1; signer < 4; ++signer)
+    genuine.votes.emplace_back(
+        signer, keys_of(signer).make(item_kind::finalize, 1, block->id).signed_by);
+  auto forged = genuine;
+  forged.votes.back().second.raw[0] ^= 1;
+  judged node;
+  BOOST_TEST(node.sends(genuine).sends(genuine).broken() == "");
+  BOOST_TEST(node.sends(forged).broken() == "certificates verify");
+}

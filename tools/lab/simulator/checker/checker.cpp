@@ -538,13 +538,11 @@ void checker::received(const packet_ptr& packet) { learn(packet->content); }
 
 void checker::hold(node_index node, const certificate& certificate) {
   auto& of_view = certified_[certificate.view];
-  const bool known =
-      (certificate.kind == item_kind::nullify && of_view.nullified)
-      || (certificate.kind == item_kind::notarize && of_view.notarized == certificate.block)
-      || (certificate.kind == item_kind::finalize && of_view.finalized == certificate.block);
-  if (known) return;
+  // The votes are compared too, because a forged certificate can name a certified block.
+  if (std::ranges::count(of_view.verified, certificate) > 0) return;
   if (!verify(certificate, nodes_set_, keys_))
     return report(node, "certificates verify", describe(certificate));
+  of_view.verified.push_back(certificate);
   const auto conflicts = [&](const std::optional<digest>& other) {
     return other && *other != certificate.block;
   };

@@ -122,6 +122,7 @@ private:
     packet_ptr last_sent;       ///< a broadcast is reported once for each peer
   };
   struct certified {
+    std::vector<certificate> verified;
     std::optional<digest> notarized, finalized;
     bool nullified = false;
   };
