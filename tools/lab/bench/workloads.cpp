@@ -147,8 +147,9 @@ figures kill_leader(mesh_database& mesh, generator& load,
   };
   auto out = observe(mesh, mesh.nodes() - 1, work);
   if (!killed) fail("the run was too short for the last node to become the leader");
-  // The CPU time of the killed node is lost.
+  // The CPU time and the written bytes of the killed node are lost.
   std::erase_if(out, [](const auto& each) { return each.first.starts_with("cpu_us"); });
+  out.erase("written_bytes");
   return out;
 }
 
