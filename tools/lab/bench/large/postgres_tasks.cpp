@@ -27,8 +27,6 @@ void copy_subscribers(PGconn* server, std::uint64_t rows) {
   }
   PQputCopyEnd(server, nullptr);
   checked(PQgetResult(server));
-  checked(PQexec(server, "VACUUM ANALYZE")); // not during the measurement
-  checked(PQexec(server, "CHECKPOINT"));
 }
 
 void write_to_postgres(PGconn* server, const subscriber_write& write) {
@@ -59,10 +57,7 @@ std::size_t execute(PGconn* server, const char* sql, const std::vector<std::stri
 }
 
 figures run_task(const std::string& task, const large_settings& parameters, workspace& space,
-                 const std::string& address) {
-  std::vector<pg_connection> clients;
-  while (clients.size() < busy_clients)
-    clients.push_back(connect_postgres(address));
+                 const std::string& address, const std::vector<pg_connection>& clients) {
   const auto update = [&](std::size_t client, std::uint64_t number) {
     return execute(clients[client].get(),
                    "UPDATE subscribers SET balance = $1 WHERE id = ANY ($2)",
@@ -100,9 +95,16 @@ void measure_large_postgres(const large_settings& parameters,
   workspace space(SIGQUIT, /*unprivileged=*/true); // PostgreSQL refuses to run as root
   create_cluster(space, "data", "");
   const auto address = start_server(space, "data");
+  std::vector<pg_connection> clients;
+  while (clients.size() < busy_clients)
+    clients.push_back(connect_postgres(address));
+  auto* server = clients.front().get();
   auto start_s = now_s();
-  copy_subscribers(connect_postgres(address).get(), parameters.rows);
+  copy_subscribers(server, parameters.rows);
   report("load", {{"seconds", now_s() - start_s}});
+  // Otherwise the server would do this work by itself, during one of the tasks.
+  checked(PQexec(server, "VACUUM ANALYZE"));
+  checked(PQexec(server, "CHECKPOINT"));
   std::vector<pg_connection> writers;
   while (writers.size() < steady_writes::clients)
     writers.push_back(connect_postgres(address));
@@ -112,7 +114,7 @@ void measure_large_postgres(const large_settings& parameters,
   for (const auto& task : split("index,updates,reads,erase,backup")) {
     if (std::ranges::count(tasks, task) == 0) continue;
     start_s = now_s();
-    auto out = run_task(task, parameters, space, address);
+    auto out = run_task(task, parameters, space, address, clients);
     out["seconds"] = now_s() - start_s;
     out.merge(writes.take());
     report(task, out);
