@@ -27,6 +27,8 @@ return {
       key = { "from" }, fields = { from = id, id = int64, ID = int64, limit = int64, text = optional(id) },
       index = { {"limit"} }, read = anyone, store = anyone,
     },
+    -- mesh has a table of the same name.
+    contracts = { key = { "version" }, fields = { version = int64 }, read = anyone, store = anyone },
     cards = {
       key = { "id" }, fields = { id = id, pin = optional(int64), memo = optional(id) },
       read = anyone, store = anyone, hide = { pin = admin, memo = { "admin@hq", "author" } },

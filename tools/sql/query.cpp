@@ -78,6 +78,21 @@ void add_notes(const table_schema& schema, bool has_star, std::vector<result_not
                      hidden});
 }
 
+/// Returns the name of the database that gets the table, and attaches it if necessary. SQLite
+/// attaches only ten, so a contract gets its own only if the query needs that.
+result<std::string> database_for(query_state& state, const translation& query,
+                                 const std::string& table) {
+  const auto contract = table.substr(0, table.find('.'));
+  if (!query.qualifying_contracts.contains(contract)) return std::string("main");
+  auto name = database_of_contract(contract);
+  const bool is_attached = sqlite3_db_readonly(state.database, name.c_str()) != -1;
+  const auto attach = "ATTACH ':memory:' AS " + quoted_name(name);
+  if (!is_attached && sqlite3_exec(state.database, attach.c_str(), {}, {}, {}) != SQLITE_OK)
+    return make_error(errc::malformed, std::string(sqlite3_errmsg(state.database))
+                                           + "; give the tables names with AS");
+  return name;
+}
+
 result<void> add_tables(query_state& state, read_context& context, const translation& query,
                         std::optional<block_height> height, query_result& answer) {
   if (query.tables.empty()) return {};
@@ -94,7 +109,9 @@ result<void> add_tables(query_state& state, read_context& context, const transla
       TALLYMESH_TRY(schema, read_schema(context.client, tables, source, context.height));
     }
     add_notes(schema, query.has_star, answer.notes);
-    TALLYMESH_CHECK(add_virtual_table(state, {context, std::move(schema), !is_outdated}));
+    TALLYMESH_TRY(const auto database_name, database_for(state, query, source.table));
+    TALLYMESH_CHECK(
+        add_virtual_table(state, database_name, {context, std::move(schema), !is_outdated}));
   }
   return {};
 }

@@ -175,14 +175,17 @@ expression translator::parenthesized() {
 
 /// field, table.field or contract.table.field
 expression translator::column() {
-  std::string table, field = quoted_name(input_.expect_word());
-  // The alias of a table is its name without the contract, unless the query gives another. So
-  // of three names, we keep the last two.
-  for (int dots = 0; dots < 2 && input_.accept("."); ++dots) {
-    table = field + ".";
-    field = quoted_name(input_.expect_word());
-  }
-  return {table + field, form::column};
+  const auto first = input_.expect_word();
+  if (!input_.accept(".")) return {quoted_name(first), form::column};
+  const auto second = quoted_name(input_.expect_word());
+  if (!input_.accept(".")) return {quoted_name(first) + "." + second, form::column};
+  // The alias of a table is its name without the contract, so tables of two contracts can have
+  // the same. SQLite tells such tables apart only by their databases.
+  const auto contract = to_lower(first);
+  output_.qualifying_contracts.insert(contract);
+  return {quoted_name(database_of_contract(contract)) + "." + second + "."
+              + quoted_name(input_.expect_word()),
+          form::column};
 }
 
 expression translator::case_expression() {

@@ -24,10 +24,17 @@ struct table_reference {
   auto operator<=>(const table_reference&) const = default;
 };
 
+/// The name of the SQLite database for a contract. With the prefix, it cannot be `main`.
+inline std::string database_of_contract(const std::string& contract) {
+  return "contract " + contract;
+}
+
 struct translation {
   std::string sql;
   std::vector<datum> parameters; ///< of ?1, ?2 and so on
   std::set<table_reference> tables;
+  /// Those in a name contract.table.field. Their tables must be in `database_of_contract`.
+  std::set<std::string> qualifying_contracts;
   bool has_star = false; ///< it selects all columns somewhere
 };
 

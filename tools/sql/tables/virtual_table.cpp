@@ -336,13 +336,14 @@ constexpr sqlite3_module callbacks{
 
 } // namespace
 
-result<void> add_virtual_table(query_state& state, table_reader reader) {
+result<void> add_virtual_table(query_state& state, const std::string& database_name,
+                               table_reader reader) {
   const auto name = reader.schema().source.name();
   // SQLite passes one pointer to all tables of a module. So each table gets a module of its
   // own, whose pointer is that table.
   const auto module_name = "module " + name;
-  const auto sql =
-      "CREATE VIRTUAL TABLE " + quoted_name(name) + " USING " + quoted_name(module_name);
+  const auto sql = "CREATE VIRTUAL TABLE " + quoted_name(database_name) + "."
+                   + quoted_name(name) + " USING " + quoted_name(module_name);
   const auto destroy = [](void* table) { delete static_cast<virtual_table*>(table); };
   if (sqlite3_create_module_v2(state.database, module_name.c_str(), &callbacks,
                                new virtual_table{{}, state, std::move(reader)}, destroy)

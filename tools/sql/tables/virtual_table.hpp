@@ -19,7 +19,8 @@
 namespace tallymesh::tally::sql {
 
 /// The table has the name `schema.source.name()`, and serves one query. `state` must outlive
-/// the database. Errors: internal.
-result<void> add_virtual_table(query_state& state, table_reader reader);
+/// the database. `database_name` is "main" or that of an attached one. Errors: internal.
+result<void> add_virtual_table(query_state& state, const std::string& database_name,
+                               table_reader reader);
 
 } // namespace tallymesh::tally::sql
