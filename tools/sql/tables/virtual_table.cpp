@@ -4,6 +4,7 @@
 
 #include <map>
 #include <numeric>
+#include <set>
 #include <sqlite3.h>
 
 namespace tallymesh::tally::sql {
@@ -20,6 +21,7 @@ struct virtual_table : sqlite3_vtab {
   bool was_searched = false;
   std::optional<row_block> copy{};                ///< all rows
   std::map<column_numbers, row_numbers> orders{}; ///< of `copy`, by these columns
+  std::set<std::size_t> unordered_slots{};        ///< in which `copy` has a hidden value
 
   const datum& value_in(const row_block& rows, std::size_t row, std::size_t column) const {
     return rows[row * reader.width() + reader.slot_of(column)];
@@ -42,13 +44,15 @@ struct virtual_table : sqlite3_vtab {
 
   result<void> load_copy();
   const row_numbers& order_by(const column_numbers& columns);
-  std::span<const std::size_t> search_copy(const std::vector<condition>& conditions);
+  std::span<const std::size_t> search_copy(std::vector<condition> conditions);
 };
 
 result<void> virtual_table::load_copy() {
   row_block rows;
   for (table_reader::scan_position position; !position.has_ended;)
     TALLYMESH_CHECK(reader.scan(position, rows));
+  for (std::size_t i = 0; i < rows.size(); ++i)
+    if (kind_of(rows[i]) == kind::hidden) unordered_slots.insert(i % reader.width());
   copy = std::move(rows);
   return {};
 }
@@ -72,8 +76,10 @@ const row_numbers& virtual_table::order_by(const column_numbers& columns) {
 /// Sorts the copy by the columns of all equalities and by one more column that has a bound. The
 /// rows that satisfy these conditions are then adjacent, and each condition narrows the span by
 /// two binary searches.
-std::span<const std::size_t>
-virtual_table::search_copy(const std::vector<condition>& conditions) {
+std::span<const std::size_t> virtual_table::search_copy(std::vector<condition> conditions) {
+  std::erase_if(conditions, [&](const condition& each) {
+    return unordered_slots.contains(reader.slot_of(each.column));
+  });
   column_numbers columns;
   for (const auto& each : conditions)
     if (each.op == relation::eq) columns.push_back(each.column);
@@ -119,6 +125,9 @@ struct table_cursor : sqlite3_vtab_cursor {
   bool matches() const {
     return std::ranges::all_of(conditions, [&](const condition& each) {
       const auto& value = value_of(each.column);
+      // A history hides values of an earlier version. SQLite checks each condition again, and
+      // `read_column` then explains why the value cannot be used.
+      if (kind_of(value) == kind::hidden) return true;
       return kind_of(value) != kind::null && each.holds_for(table.order_of(value, each.value));
     });
   }
