@@ -96,13 +96,12 @@ result<std::string> database_for(query_state& state, const translation& query,
 result<void> add_tables(query_state& state, read_context& context, const translation& query,
                         std::optional<block_height> height, query_result& answer) {
   if (query.tables.empty()) return {};
+  // The height comes first, so that no schema is older than it.
+  TALLYMESH_TRY(context.height, fix_height(context.client, height));
+  answer.height = context.height;
   TALLYMESH_TRY(const auto tables, context.client.tables());
   for (const auto& source : query.tables) {
     TALLYMESH_TRY(auto schema, read_schema(context.client, tables, source));
-    if (!answer.height) {
-      TALLYMESH_TRY(context.height, fix_height(context.client, height));
-      answer.height = context.height;
-    }
     // An earlier version of the contract may have had other keys and indexes.
     TALLYMESH_TRY(const bool is_outdated, has_changed_since(context, source.table));
     if (is_outdated && !source.is_history) {
