@@ -61,21 +61,26 @@ BOOST_AUTO_TEST_CASE(a_temporary_line_quality_is_restored) {
   line_qualities lines;
   const line_quality slow{1s, 2s}, lost{0s, 0s, 500'000};
   const nodes all{0, 1, 2};
-  for (const auto& [each, before] : set_lines(lines, all, all, slow))
-    BOOST_TEST(!before.has_value());
-  BOOST_TEST(lines.size() == 6u);
-  const auto before = set_lines(lines, {0, 1}, {0, 1}, lost);
-  BOOST_TEST(before.size() == 2u);
-  for (const auto& [each, was] : before) {
-    BOOST_TEST_REQUIRE(was.has_value());
-    BOOST_TEST((was->min_delay == slow.min_delay));
-    BOOST_TEST(lines.at(each)->lost_ppm == lost.lost_ppm);
+  BOOST_TEST(lines.add(all, all, slow).lines.size() == 6u);
+  const auto temporary = lines.add({0, 1}, {0, 1}, lost);
+  BOOST_TEST(temporary.lines.size() == 2u);
+  BOOST_TEST(lines.of({1, 0}).value().lost_ppm == lost.lost_ppm);
+  BOOST_TEST(lines.of({0, 2}).value().lost_ppm == 0u);
+  lines.remove(temporary);
+  for (const auto& each : temporary.lines) {
+    BOOST_TEST((lines.of(each).value().min_delay == slow.min_delay));
+    BOOST_TEST(lines.of(each).value().lost_ppm == 0u);
   }
-  BOOST_TEST(lines.at({0, 2})->lost_ppm == 0u);
-  restore_lines(lines, before);
-  for (const auto& [each, now] : lines) {
-    BOOST_TEST_REQUIRE(now.has_value());
-    BOOST_TEST((now->min_delay == slow.min_delay));
-    BOOST_TEST(now->lost_ppm == 0u);
-  }
+}
+
+BOOST_AUTO_TEST_CASE(overlapping_line_qualities_end_each_at_its_own_time) {
+  line_qualities lines;
+  const line_quality slow{1s, 2s}, lost{0s, 0s, 500'000};
+  const nodes ends{0, 1};
+  const auto first = lines.add(ends, ends, lost);
+  const auto second = lines.add(ends, ends, slow);
+  lines.remove(first);
+  BOOST_TEST((lines.of({0, 1}).value().min_delay == slow.min_delay));
+  lines.remove(second);
+  BOOST_TEST(!lines.of({0, 1}).has_value());
 }

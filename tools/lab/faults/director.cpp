@@ -180,13 +180,13 @@ as_staged(const std::optional<line_quality>& quality) {
 
 void director::set_lines(const act& action) {
   const auto some = resolve(action.sets[0]), others = resolve(action.sets[1]);
-  const auto before = faults::set_lines(lines_, some, others, action.quality);
-  for (const auto& [each, was] : before)
+  const auto added = lines_.add(some, others, action.quality);
+  for (const auto& each : added.lines)
     stage_->set_line(each.first, each.second, as_staged(action.quality));
-  undo_after(action.lasting, [this, before] {
-    restore_lines(lines_, before);
-    for (const auto& [each, was] : before)
-      stage_->set_line(each.first, each.second, as_staged(was));
+  undo_after(action.lasting, [this, added] {
+    lines_.remove(added);
+    for (const auto& each : added.lines)
+      stage_->set_line(each.first, each.second, as_staged(lines_.of(each)));
   });
 }
 

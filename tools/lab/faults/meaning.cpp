@@ -52,24 +52,26 @@ interrupted_lines(const act& action, std::vector<node_numbers> sides, std::uint1
   return broken;
 }
 
-line_qualities set_lines(line_qualities& all, const node_numbers& some,
-                         const node_numbers& others, const line_quality& quality) {
-  // If the sets overlap, a line comes up twice. So we note all old qualities before we change
-  // one.
-  line_qualities before;
+line_qualities::setting line_qualities::add(const node_numbers& some,
+                                            const node_numbers& others,
+                                            const line_quality& quality) {
+  setting added{next_number_++, {}, quality};
   for (const auto a : some)
     for (const auto b : others)
-      if (a != b)
-        for (const auto& each : {line_direction(a, b), line_direction(b, a)})
-          before.try_emplace(each, all[each]);
-  for (const auto& [each, was] : before)
-    all[each] = quality;
-  return before;
+      if (a != b) {
+        added.lines.emplace(a, b);
+        added.lines.emplace(b, a);
+      }
+  active_.emplace(added.number, added);
+  return added;
 }
 
-void restore_lines(line_qualities& all, const line_qualities& before) {
-  for (const auto& [each, was] : before)
-    all[each] = was;
+void line_qualities::remove(const setting& ended) { active_.erase(ended.number); }
+
+std::optional<line_quality> line_qualities::of(const line_direction& direction) const {
+  for (auto each = active_.rbegin(); each != active_.rend(); ++each)
+    if (each->second.lines.contains(direction)) return each->second.quality;
+  return std::nullopt;
 }
 
 std::uint32_t strategy_of(byzantine_habit habit) {

@@ -7,6 +7,7 @@
 
 #include <functional>
 #include <map>
+#include <set>
 
 namespace tallymesh::faults {
 
@@ -27,12 +28,26 @@ node_numbers resolve(const node_set& selectors, const mesh_state& mesh,
 std::vector<line_direction>
 interrupted_lines(const act& action, std::vector<node_numbers> sides, std::uint16_t mesh_size);
 
-/// No value: the normal quality.
-using line_qualities = std::map<line_direction, std::optional<line_quality>>;
-/// Sets the lines between two sets of nodes in both directions and returns the old qualities.
-line_qualities set_lines(line_qualities& all, const node_numbers& some,
-                         const node_numbers& others, const line_quality& quality);
-void restore_lines(line_qualities& all, const line_qualities& before);
+/// The `link` acts that are in force. If several cover a line, the newest gives its quality.
+class line_qualities {
+public:
+  struct setting {
+    std::uint64_t number = 0;
+    std::set<line_direction> lines;
+    line_quality quality;
+  };
+
+  /// Sets the lines between two sets of nodes in both directions.
+  setting add(const node_numbers& some, const node_numbers& others,
+              const line_quality& quality);
+  void remove(const setting& ended);
+  /// No value: the normal quality.
+  std::optional<line_quality> of(const line_direction& direction) const;
+
+private:
+  std::map<std::uint64_t, setting> active_; ///< by number
+  std::uint64_t next_number_ = 0;
+};
 
 /// The bit of simulation::strategy for this habit.
 std::uint32_t strategy_of(byzantine_habit habit);

@@ -627,14 +627,14 @@ void real_run::break_lines(const act& action) {
 
 void real_run::set_lines(const act& action) {
   const auto some = resolve(action.sets[0]), others = resolve(action.sets[1]);
-  const auto before = faults::set_lines(lines_, some, others, action.quality);
-  for (const auto& [each, was] : before)
+  const auto added = lines_.add(some, others, action.quality);
+  for (const auto& each : added.lines)
     mesh_->network().set(each.first, each.second, action.quality);
-  later(action.lasting, [this, before] {
+  later(action.lasting, [this, added] {
     constexpr line_quality undisturbed{duration(0), duration(0), 0, 0, 0};
-    restore_lines(lines_, before);
-    for (const auto& [each, was] : before)
-      mesh_->network().set(each.first, each.second, was.value_or(undisturbed));
+    lines_.remove(added);
+    for (const auto& each : added.lines)
+      mesh_->network().set(each.first, each.second, lines_.of(each).value_or(undisturbed));
   });
 }
 
