@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
 """A clerk forgets a customer who has an invoice, in Chinese. A partner has the tables in its database."""
+import json
 import sqlite3
 import tempfile
 import unittest
@@ -64,6 +65,18 @@ class Forgetting(unittest.TestCase):
         self.assertEqual(browser.violations(), [])
         browser.find("main .notice a", "查看擦除结果").click()
         browser.find("main h2", "擦除已完成")
+
+        # One transaction anonymises two customers, and each shows its own order.
+        reasons = {2: "工单 4712", 3: "工单 4713"}
+        mesh.store("customers", *({"id": key, "name": "李明", "city": "宁波"} for key in reasons))
+        orders = [{"table": "customers", "key": [key], "fields": ["name"], "reason": reason} for key, reason in reasons.items()]
+        steps = [{"contract": "shop", "action": "erase", "arguments": order} for order in orders]
+        headers = {**mesh.bearer(account="clerk"), "Content-Type": "application/json"}
+        receipt = json.load(mesh.request("POST", "/v1/operations?wait=finalized", headers, json.dumps({"steps": steps})))
+        self.assertTrue(receipt.get("ok"), receipt)
+        for key, reason in reasons.items():
+            browser.go(f"forget/shop.customers/{key}")
+            browser.find("main .card", reason)
 
 
 if __name__ == "__main__":

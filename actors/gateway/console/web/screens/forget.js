@@ -13,14 +13,25 @@ import { html, useState } from '../ui.js';
 
 const namesIn = (text) => text?.split(' ') ?? [];
 
+/** The identity of the row that an order erases, as a history writes it. messages/README.md has the encoding of `erasure_reach`. */
+function identityIn(reach) {
+  const view = new DataView(Uint8Array.from(reach.match(/../g), (digits) => parseInt(digits, 16)).buffer);
+  const start = 12; // after `before`
+  return view.getUint8(start) ? `${view.getBigUint64(start + 1, true)}-${view.getUint32(start + 9, true)}` : null;
+}
+
 /** The last order that has anonymised the row, if `changes` of its history reach back to it. */
 export async function loadOrder(name, changes) {
   const place = changes.findIndex((change) => change.anonymises && change.identity === changes[0].identity);
   if (place < 0) return null;
-  const orders = await rowsOf('erasure.erasures', { id: changes[place].operation }).catch((failure) =>
+  const { operation, author, identity } = changes[place];
+  const orders = await rowsOf('erasure.erasures', { id: operation }).catch((failure) =>
     failure.status === 403 ? [] : Promise.reject(failure),
   );
-  const order = orders.find((found) => found.table === name && found.fields);
+  // Other accounts can use the same id, and one operation can anonymise several rows.
+  const order = orders.find(
+    (found) => found.table === name && found.fields && `${found.author}@${found.node}` === author && identityIn(found.reach) === identity,
+  );
   return order && { ...order, fields: namesIn(order.fields) };
 }
 
