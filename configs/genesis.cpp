@@ -110,6 +110,8 @@ void read_nodes(const section& root, genesis& out) {
     read_key(entry, "link_key", node.link_key);
     read_key(entry, "vote_key", node.vote_key);
     if (root.state().failure) return;
+    // A node may have the name of its own tier, like the node `service` that `tally init`
+    // makes. A right for that name goes to the whole tier, and so still includes the node.
     if (is_word_of_rights(node.name) && node.name != to_string(node.tier))
       entry.fail("name",
                  in_quotes(node.name)

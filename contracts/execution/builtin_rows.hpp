@@ -54,8 +54,8 @@ struct quota_time_index {
 result<bool, refusal> reached_hourly_limit(transaction& tx, const quota_time_index& rows,
                                            std::size_t count);
 
-/// The values of a key, separated by commas, for people to read. A comma inside a value is not
-/// escaped, so `key_parts` cannot always split the result.
+/// The values of a key, separated by commas, for people to read. A comma or a backslash inside
+/// a value gets a backslash before it, so `key_parts` can split the result.
 std::string key_text(const value_list& key);
 
 /// The names in a list such as "level1, treasurer@hq".

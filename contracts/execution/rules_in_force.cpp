@@ -200,6 +200,8 @@ result<void, refusal> store_layout(transaction& tx, const contract_entry& versio
   // of a change that has waited for rows.
   put(row, "waits", value());
   put_place(row, "since", change->since);
+  // A change gets `built` only once, when it is abandoned, so it has no earlier values of these
+  // fields to clear.
   if (const auto& built = change->built; !built.table.empty()) {
     put_place(row, "built", built.since);
     put(row, "built_table", built.table);

@@ -522,6 +522,8 @@ private:
     value_map values;
     if (const auto typed = typed_expectations(*table_, expect->get_object(), values); !typed)
       return within("expect", typed.error());
+    // This misses a hidden field that is named by an alias. The engine still refuses that,
+    // because it replaces aliases before it checks.
     for (const auto& [number, readers] : table_->hidden)
       if (const auto& name = table_->fields[number].name;
           find(values, name) != nullptr || find(values, "sha256(" + name + ")") != nullptr)
@@ -624,7 +626,8 @@ private:
     TALLYMESH_CHECK(read_flag("independent", !is_atomic));
     TALLYMESH_CHECK(read_columns(fields));
     put(typed_, "table", table_->name);
-    // A signing client must find all clear values, and would miss those of an invalid row.
+    // A signing client must find all clear values of encrypted fields, and would miss those of
+    // an invalid row. So for such a client, one invalid row refuses the whole set.
     return read_set_rows(*rows,
                          is_atomic || (rules_.is_before_signing && !table_->encrypted.empty()));
   }
@@ -1198,9 +1201,9 @@ checked_operation operation_reader::read_json(std::string_view text) {
                                             + ": " + failure.message())};
   }
   const auto tree = parser.release();
-  // Boost.JSON silently drops a repeated key. Then the text has more quotes than the tree has
-  // strings. Counting is faster than searching, so we search only if the counts differ, which
-  // an escaped quote also causes.
+  // Boost.JSON silently drops a repeated key. Then the text has more than two quotes for each
+  // string of the tree. Counting is faster than searching, so we search only if there are too
+  // many, which an escaped quote also causes.
   if (std::ranges::count(text, '"') != 2 * strings_in(tree))
     if (const auto key = repeated_key(text))
       return {make_error(errc::malformed, "the key " + in_quotes(*key) + " is given twice")};

@@ -151,9 +151,9 @@ void add_hidden(api::table_summary& summary, const contracts::read_rights& right
     const auto sees = [&](const value_map& row) {
       return rights.may_select_by(table, hidden.first, row);
     };
-    // The field is not listed if the reader sees it in every row of the table. It is not listed
-    // either if the reader sees only its own rows, by party or as their author, and sees the
-    // field in all of these.
+    // The field is not listed if the reader sees it in every row of the table, which `sees({})`
+    // asks. It is not listed either if the reader sees only its own rows, by party or as their
+    // author, and sees the field in all of these.
     const bool sees_own =
         std::ranges::all_of(own_rows, sees)
         && (!rights.depends_on_author(table) || covers_author(hidden.second, reader));

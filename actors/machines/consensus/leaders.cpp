@@ -43,6 +43,9 @@ bool machine::is_absent(node_index voter) const { // S13.1
   return !heard_lately(voter) && witnesses_of(voter) <= settings_.nodes.faulty();
 }
 
+/// S13.2: whether more than f peers, and so at least one honest peer, are far ahead. The
+/// `finalized_height` of a status is the height that its sender has executed, so we compare it
+/// with the one that we have executed.
 bool machine::is_far_behind() const {
   constexpr block_height max_lag = 16;
   const auto ahead = std::ranges::count_if(settings_.nodes.voters, [&](node_index i) {
@@ -80,7 +83,8 @@ bool machine::is_skipped(view_number view) const { // S13.4
 /// then arrive together with the end of `view`, instead of one message delay each later.
 void machine::skip_views_after(view_number view) {
   for (auto next = view + 1; next < view + settings_.nodes.size && is_skipped(next); ++next) {
-    if (voted(item_kind::finalize, next)) return; // S8
+    // A node never signs both `finalize` and `nullify` in one view (S8).
+    if (voted(item_kind::finalize, next)) return;
     if (!voted(item_kind::nullify, next)) cast(item_kind::nullify, next, {}, nullptr);
   }
 }

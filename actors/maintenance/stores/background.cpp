@@ -49,7 +49,8 @@ public:
     if (rewrite_) resume_by(progress_.now == stage::awaits_backup ? began_ms + poll_ms : 0);
     if (limit > 0 && due.empty() && confirmations_.is_searching(cleared_through)) resume_by(0);
     if (limit > 0 && confirmations_.has_postponed()) resume_by(began_ms + postponed_retry_ms);
-    // No table changes when the epoch of a new version begins.
+    // The stores may have to be converted when the epoch of a new version begins. No table
+    // changes then, so nothing would start this task, and it must poll.
     if (context_.mesh()->newest.vm.number() > context_.version_in_force())
       resume_by(began_ms + poll_ms);
     return due;
@@ -66,6 +67,8 @@ private:
   /// to wait for it.
   static constexpr std::size_t rewrite_step_bytes = std::size_t{2} << 20;
 
+  /// Asks for the next turn at this time, unless an earlier one is asked for. No turn begins
+  /// during the rest, so 0 means as soon as the rest is over.
   void resume_by(std::int64_t at_ms) {
     resume_at_ms_ = std::max(std::min(resume_at_ms_.value_or(at_ms), at_ms), rest_until_ms_);
   }

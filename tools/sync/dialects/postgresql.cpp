@@ -24,6 +24,7 @@ std::string without_nul(std::string_view content) {
       out.append(escape_mark).append("0");
     else
       out += c;
+    // U+FFFF has three bytes, so we can recognise and double it only after the last one.
     if (c == escape_mark.back() && out.ends_with(escape_mark)) out += escape_mark;
   }
   return out;
@@ -478,6 +479,9 @@ public:
 
   trigger_set triggers(const capture& source) const override {
     const auto body = function_body(source), attributes = output_settings(source);
+    // The owner of a partitioned table needs the right to run the function, because each new
+    // partition gets the triggers. The name depends on the owner, so another owner leads to a
+    // new function with a new grant.
     const auto partitioner = source.table.is_partitioned ? source.table.owner : "";
     const auto name = trigger_name(source.table.name, (body + attributes + partitioner).text());
     const auto function = table(name) + "()";
@@ -658,8 +662,9 @@ private:
            .sequence = sequence,
            .identity = row["column_id"],
            .is_always_numbered = row.is_true("is_always_numbered")});
-      // Without its last word, the id of a column names the cluster and the table. Columns have
-      // ids here, so only another table can make a name mean another column unseen.
+      // `definition` must change when a column could have taken the name of another one unseen
+      // (R3.1). Within one table, the ids of the columns show that. So it only has to identify
+      // the table. An id is "CLUSTER TABLE COLUMN", and we leave out its last word.
       table.definition = row["column_id"].substr(0, row["column_id"].rfind(' ') + 1);
       TALLYMESH_CHECK(check_money(session, table.columns.back()));
     }

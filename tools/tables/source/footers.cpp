@@ -59,7 +59,8 @@ row_label label_in(std::string_view content) {
   const auto head =
       trim(content.substr(0, std::min({colon, content.find('('), content.find("（")})));
   if (head.empty() || head.size() > max_label_bytes) return {};
-  if (configs::is_digit(head.back()) && head.find(' ') == head.npos) return {}; // most keys
+  // A single word that ends with a digit, as most keys do, is never taken for a label.
+  if (configs::is_digit(head.back()) && head.find(' ') == head.npos) return {};
   const auto lower = to_lower(head);
   auto word = boost::erase_all_copy(lower, "\u3000");
   std::erase(word, ' ');
@@ -382,6 +383,8 @@ footer_finder::judgement footer_finder::judge(const text::text_row& row) const {
     if (checked.problem.empty()
         && (is_likely || (records_ > 1 && (is_plain_label || checked.texts == 0))))
       return {role::total, "", !label.is_subtotal};
+    // With agreeing numbers, such a label was taken for a total above. So here they have a
+    // problem. After this, only a weaker label with agreeing numbers is left to doubt.
     if (is_likely || (records_ > 1 && is_plain_label))
       return {role::unclear, refusal("this looks like a total, but " + checked.problem),
               !label.is_subtotal};
@@ -616,6 +619,8 @@ footer_finder::role footer_finder::take(text::text_row& row, row_place at) {
   // A total, a repeated header and an unclear row, such as a wrong total, each end a group of
   // rows. So the rows of a later total may begin here.
   if (judged.is != role::note) {
+    // In a declared footer, this is not set. Otherwise `judge` would call a following record
+    // without numbers unclear, and `resembles_records` would not notice it.
     is_below_total_ = at != row_place::declared_footer;
     is_below_table_ |= judged.ends_table;
     // If no record has come since the last total, the sums are among the starts already.

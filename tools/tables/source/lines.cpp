@@ -65,6 +65,7 @@ result<std::optional<std::string_view>> line_reader::next_line() {
       if (more) continue;
       if (text_.ahead().empty()) return std::optional<std::string_view>();
     }
+    // If `end` is still npos, the file ends without a line end, so all the rest is the line.
     auto line = text_.ahead().substr(0, end);
     text_.skip(end == ahead.npos ? line.size() : end + 1);
     ++line_;

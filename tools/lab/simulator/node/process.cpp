@@ -352,6 +352,9 @@ void process::offer_key() {
   if (running_) submit(ready.as_operation());
 }
 
+/// A voter that has retired in an earlier epoch is reported as an observer, because the
+/// machines serve an observer but never ask it for blocks or batches. It has none of this epoch
+/// (S28.3).
 machines::peer_up process::report_of(node_index peer, part which) const {
   const auto& all = disk_.members();
   return {peer, all.is(peer, node_role::observer)
@@ -390,6 +393,8 @@ void process::receive(node_index sender, const packet_ptr& packet, std::uint32_t
 
 void process::happen(agreement_event event) {
   home_.note(this, [&] { return describe_event(event); });
+  // Here and in the other calls of `fold`, the constants only make different kinds of steps add
+  // different words to the digest of the trace.
   home_.fold(id_ << 8 | event.index());
   const auto now = [this] { return take_snapshot(); };
   if (honest_ && !agreement_settings_.retired) checks().note_event(node_, event, now);
@@ -699,7 +704,8 @@ void process::execute() {
       return;
     }
     const auto height = next.block->content.height;
-    // Simulated blocks are small. With the real number, no node would ever be busy (S11).
+    // Simulated blocks have so few operations that no node would ever be busy (S11). So we
+    // report a fixed, larger number.
     constexpr std::size_t operations = 100;
     // Only a closing block has a proof. Its result is not reported, because the machine of this
     // epoch is replaced below.

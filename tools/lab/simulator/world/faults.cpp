@@ -75,6 +75,8 @@ void world::break_partition(bool one_way) {
 
 void world::isolate() {
   count(fault::isolated_node);
+  // We choose among the nodes that the chain knows. `size_` also counts those that may be added
+  // later, which do not run yet.
   const auto node =
       static_cast<node_index>(plan_.below(longest_ledger().members().facts.parties.size()));
   std::vector<std::pair<node_index, node_index>> ways;
@@ -129,7 +131,8 @@ void world::arm_crash() {
   }
 }
 
-/// All nodes crash, each after one of its next commits.
+/// All honest nodes crash, each after one of its next commits. Any commit counts, whether or
+/// not it stores a certificate.
 void world::crash_on_certificate() {
   count(fault::mesh_crash);
   for (const auto& each : processes_)

@@ -230,6 +230,9 @@ row_version holder::take_row(const context& transaction, const logged_change& ch
   };
   auto found = std::ranges::find(versions, change.old_image, &row_version::image);
   const bool may_be_doubled = !change.old_image.empty() && !row.is_erased();
+  // The chain's row can still be under the key beside the held versions. The change is of that
+  // row if its old values fit no version, the row has not left, and all versions have come in
+  // this transaction.
   const bool is_original = transaction.is_repair || versions.empty()
                            || (may_be_doubled && found == versions.end() && !row.has_left
                                && std::ranges::none_of(versions, is_older));
@@ -278,6 +281,9 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
   }
 
   auto& former = change.old_key.empty() ? row : touch(change.old_key);
+  // A discard has two stages: a person's decision, and the status that the repair then sets.
+  // When an erased row is changed again, `judge_row` refuses it anew, which would undo either.
+  // So we note them here, and restore them at the end.
   const bool was_discarded = former.is_erased() && former.status == entry_status::discarded;
   const bool is_to_discard = former.is_erased() && former.decision == decision::discard;
   // An insert without a condition may take the key of an erased row. One that is read again has

@@ -367,6 +367,7 @@ load_settings settings_for(const store_options& options, const row_feed& feed,
   load_settings settings;
   settings.calls = !options.call.empty();
   settings.is_dry_run = options.is_dry_run;
+  // The node can skip an unchanged row only if it comes alone, so not in a transaction.
   settings.skips_unchanged =
       feed.declared && !options.is_dry_run && !options.has_transactions();
   if (!options.refused.empty()) settings.refused_kept = SIZE_MAX;

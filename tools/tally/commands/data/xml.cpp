@@ -62,6 +62,9 @@ result<std::string> fault_of(const xml_options& options, const std::string& send
   const auto find_contract = [&](std::string_view name) {
     return name == contract.name ? &contract : nullptr;
   };
+  // Without a mesh, we do not know the sender's party, so it gets a made-up name. A right that
+  // the contract gives to the real party therefore does not count here. Lane, chain and time
+  // are not known either, so the reader gets zeros for them.
   const contracts::principal author{.name = sender,
                                     .party = "this-node",
                                     .tier = *tier,
