@@ -171,6 +171,8 @@ void flush(self_ptr self) {
 /// during the last turn are stored first, so that merging delays them by one turn at most.
 void merge_runs(self_ptr self) {
   auto& context = *self->state.context;
+  // `is_merge_due` is still set during `flush`, which therefore schedules no turn. We decide on
+  // the next one below.
   flush(self);
   self->state.is_merge_due = false;
   // A block may have added a run since this turn was scheduled, and we then wait again.
@@ -206,6 +208,8 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
   return {
       [=](node::wired_atom, const node::wiring_ptr& wired) {
         rewire(self, wired);
+        // The ledger can have runs from before a restart, and no block may come that would
+        // start their merging.
         merge_later(self);
       },
       [=](const node::commit_ptr& commit) {

@@ -19,9 +19,13 @@ void hub::report_links() {
       row.push_back({index, reported_round_trip(peer->totals)});
   const auto frame = links_frame(row);
   settings_.registry->set(settings_.own_index, std::move(row), now_);
+  // While our reports on our copies are current, a `vouch` frame says so. It expires at the
+  // peer, so it is repeated with each report.
   const bool vouches = settings_.registry->vouches_for_copies(settings_.own_index, now_);
   for (const auto& [index, peer] : peers_) {
     auto* link = peer->link;
+    // `write_control` would drop the frame while a data frame is half written, and a full
+    // buffer should not grow. `links_reported` then stays, so the next call tries again.
     if (link == nullptr || link->sending
         || link->unsent_bytes >= settings_.limits.write_buffer_bytes
         || now_ - link->links_reported < link_registry::report_interval)

@@ -556,6 +556,8 @@ static int library_pcall(lua_State* lua) {
   // A negative status means a C++ exception, after which the state is undefined.
   TALLYMESH_INVARIANT(status >= LUA_OK);
   auto& box = sandbox::of(lua);
+  // In a sealed run, the noted reason lasts until the end of the run (sandbox.hpp). `reading()`
+  // means that the file is still being loaded, and the error is then only raised again.
   if (status == LUA_ERRMEM && !box.reading()) box.note_memory_error();
   if (box.stopped() != stop_reason::none || status == LUA_ERRMEM || status == LUA_ERRERR) {
     if (lua_gettop(lua) == 0) lua_pushnil(lua); // an error needs a value

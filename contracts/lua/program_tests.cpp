@@ -73,6 +73,7 @@ static int test_as(lua_State* lua) {
   std::optional<role_set> roles;
   if (!lua_isnoneornil(lua, 3)) {
     roles.emplace();
+    // `key_argument` reads any list, and takes a single value for a list of one.
     for (const auto& each : key_argument(lua, 3)) {
       if (!is_name(each.to_text())) raise_argument(lua, 3, "a list of roles");
       roles->insert(each.to_text());
@@ -175,6 +176,8 @@ static int test_refused(lua_State* lua) {
   return has_steps ? 1 : 0;
 }
 
+/// Adds the condition of `t.store` or `t.delete`, which is their optional third argument. A Lua
+/// table has values of fields, so it is converted like a row of the table in argument 1.
 static value_map with_expect(lua_State* lua, value_map arguments) {
   if (lua_isnoneornil(lua, 3)) return arguments;
   const auto* table = own_table(lua, string_argument(lua, 1));

@@ -38,6 +38,7 @@ segment_draft::segment_draft(environment& ledger, archive& old, batch_store& bat
     for (const auto part : {block_part::execution, block_part::block})
       if (!records_.contains(archived_block_key(part_key(height, part))))
         fail_damaged(block_kind, height_key(height), "a part of it is missing");
+  // `walk_live` does not see the journal, so its batches must be committed to the store first.
   or_fail(batches_.empty_journal());
   for (const auto& tip : entry.cut)
     add_lane(tip, seq_in(entry.cut_before, tip.lane));
@@ -105,6 +106,8 @@ void segment_draft::add_lane(const lane_tip& tip, std::uint64_t after_seq) {
 }
 
 void segment_draft::prune(write_transaction& tx, const live_record& record) const {
+  // Rights and migrations need the authors of present rows, and must not wait for the archive.
+  // So an execution leaves its authors in the ledger.
   if (!record.authors.empty())
     put_authors(tx, field_reader{record.key}.integer<block_height>(), record.authors);
   if (record.is_kept) {

@@ -11,8 +11,8 @@ namespace tallymesh::client {
 namespace {
 
 constexpr std::size_t max_request_bytes = 2 * 1024 * 1024;
-// Of a window that adapts. Small requests do not widen it, because they would need too many
-// connections.
+// The next five constants steer a window that adapts (`adapt_window`). Small requests do not
+// widen it, because they would need too many connections.
 constexpr std::size_t first_window = 2, large_request_rows = 1000;
 constexpr std::size_t max_window_rows = 16'000, max_window_bytes = 8 * 1024 * 1024;
 constexpr auto quick_answer = std::chrono::seconds(1);
@@ -173,6 +173,7 @@ loader::chunk loader::make_operations(chunk rows, std::size_t set_rows) const {
       ++end;
     // A window of 1 promises the order of the rows. The rows of a refused set are sent again
     // after the rest of its request, so a set is allowed only if nothing follows it.
+    // Once one is ruled out, all the rest goes singly too.
     if (settings_.window == 1 && end != rows.end()) set_rows = 0;
     if (end - next < 2 || set_rows == 0) {
       operations.push_back(next->row ? single(*next->row) : std::move(*next));
@@ -215,6 +216,8 @@ bool loader::add_transaction(std::size_t to, const std::vector<input_row>& rows,
   entry.text += "]}";
   const auto invalid =
       std::ranges::find_if(rows, [](const auto& x) { return !x.problem.empty(); });
+  // We refuse only what would not fit into a request. The node enforces the lower limit of an
+  // operation, which the message below names.
   if (invalid == rows.end() && rows.size() <= limits::max_transaction_steps
       && entry.text.size() <= max_request_bytes)
     return enqueue(*lanes_[to], std::move(entry), while_waiting);
@@ -452,7 +455,8 @@ void loader::refuse(const pending& entry, std::size_t step, std::string why,
            + " rows of its transaction is stored";
   refused_.emplace(cause.line,
                    refused_row{cause.line, std::move(why), std::move(outcome), cause.is_line});
-  // The other rows must not push causes out of a short list.
+  // The other rows of the transaction are listed only if the list has no limit. In a short
+  // list, they would push out the rows that have caused refusals.
   for (const auto& each : rows)
     if (&each != &cause && settings_.refused_kept == SIZE_MAX)
       refused_.emplace(each.line, refused_row{each.line,

@@ -104,6 +104,8 @@ bool balance::is_reserved(const operation& operation) const {
 }
 
 std::uint64_t balance::room() const {
+  // The use of the reserve can exceed `reserve_bytes`. Unlike in `reserve_left`, that excess
+  // counts here, and lowers the room that prepaid bytes give.
   const auto beyond_budget = reserve_bytes + prepaid;
   return budget_left() + beyond_budget - std::min(beyond_budget, reserve_used);
 }

@@ -39,9 +39,9 @@ bool is_answer(const operation& operation);
 /// The account of a node in which the author's use is counted. `origin`: the node that has
 /// accepted the operation.
 ///
-/// A hosted party is one account of that node, named "@" and the party's number, so more
-/// accounts gain it no turns. That is its host, unless the author is a guest there. The host
-/// must not pay for guests, because it can neither choose those nodes nor slow them down.
+/// A hosted party counts as one account of `origin`, named "@" and the party's number, so more
+/// accounts gain it no turns. Usually `origin` is its host. If the author is a guest of another
+/// node, that node pays, because the host can neither choose such nodes nor slow them down.
 account_id quota_account(const account_id& author, node_index origin,
                          const contracts::mesh_facts& mesh);
 /// The same when it is known which node pays.
@@ -79,7 +79,9 @@ public:
   /// limit of its own, it must leave as much of the budget free as it has used.
   bool allows(const account_usage& account, std::uint64_t pending_bytes = 0) const;
 
-  /// The time after which `allows` or `allows_reserved` holds, at the latest.
+  /// How long to wait before `allows` or `allows_reserved` is asked again; 0 if it holds now.
+  /// It can still be false then, because no wait exceeds a day, and because `wait_ms` waits
+  /// only for the node while its budget is used up.
   std::int64_t wait_ms(const account_usage& account) const;
   std::int64_t reserved_wait_ms() const;
 

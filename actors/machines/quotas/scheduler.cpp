@@ -44,6 +44,8 @@ scheduler::scheduler(std::vector<node_usage> stored,
       const public_key* origin_key = nullptr;
       for (std::uint32_t i = 0; i < batch->content.operations.size(); ++i) {
         const auto& operation = batch->content.operations[i];
+        // Only the first operation of a forwarded batch has the key of its origin. That one
+        // need not be deferred, so we look at all operations.
         if (operation.has_origin_signature()) origin_key = &operation.carried->origin->link_key;
         if (!deferred.contains(i)) continue;
         enqueue(node, quota_account(author_of(operation, deferred.tip.lane), usage.node),
@@ -343,6 +345,8 @@ std::uint64_t scheduler::prepay(node_index answering, std::uint64_t count,
   // batch, and the node gets a usage record both in this block and in the one with the answers.
   if (asked_.insert(answering).second) price += 2 * (batch_overhead_bytes + record_bytes(node));
   auto& prepaid = node.usage.prepaid_bytes;
+  // The amount grows only up to the limit. One that is above it already, because the limit has
+  // fallen, is not cut here.
   prepaid = std::min(prepaid + price, std::max(prepaid, max_prepaid_bytes_));
   return price;
 }
@@ -358,6 +362,8 @@ void scheduler::charge_bytes(const account_id& payer, std::uint64_t bytes,
     bytes -= paid;
   }
   account.bytes += bytes;
+  // The empty name stands for the node itself. With `used_bytes`, it would count as one of the
+  // accounts that share the refill.
   if (!payer.name.empty()) account.used_bytes += bytes;
   // A charge is never split: while any budget is left, the budget pays all of it.
   const bool has_budget = usage.budget_used_bytes < usage.bytes_per_day;

@@ -293,6 +293,8 @@ result<std::map<std::string, std::string>> next_versions(const settings& file,
                               + " has rights of its own; propose a version in "
                                 "which it has `store = writers` again");
     }
+    // An earlier hand-over to the same successor can have written this file, and we replace
+    // that. Any other file may be the work of a person.
     const auto earlier = read_contract_file(path);
     if (earlier && !has_last_keys_for(*earlier, successor))
       return make_error(errc::conflict, path + " exists; remove it first");
@@ -314,6 +316,8 @@ result<settings> as_receiver(settings file, const contract_set& contracts) {
     file.capture = capture_method::triggers;
     file.has_state_in_database = false;
   }
+  // If other tables still send by the log, the state can be in a file beside the database. Such
+  // settings only send, so we refuse to add tables that receive.
   if (!file.has_state_file()) return file;
   return make_error(errc::conflict, file.path
                                         + " only sends, and has tables of other "
@@ -324,6 +328,7 @@ result<settings> as_receiver(settings file, const contract_set& contracts) {
 bool has_former_columns(const settings& file, const sync_state& state) {
   for (const auto& table : file.tables)
     for (const auto& [name, column] : state.table(table.local).columns)
+      // The place of a shared column is 0 once it has been dropped.
       if (!column.field.empty() && column.recorded.place > 0
           && std::ranges::count(table.columns, name) == 0)
         return true;
@@ -422,7 +427,8 @@ outcome hand_over(const settings& file, const switch_options& options, const inv
   TALLYMESH_CHECK(check_nothing_is_stuck(file, sides.local));
   TALLYMESH_TRY(const auto state, sides.local.state());
   // After an interrupted hand-over, the tables are read-only already. An early comparison would
-  // then prevent no outage, and `stop_writing` compares them anyway.
+  // then prevent no outage, and `stop_writing` compares them anyway. The test covers all tables
+  // of the file, so a read-only table of another contract also skips this comparison.
   if (sides.planned.is_loaded(state)
       && std::ranges::none_of(file.tables, &table_settings::is_read_only))
     TALLYMESH_CHECK(check_equal(file, sides, contracts));

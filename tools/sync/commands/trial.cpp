@@ -26,6 +26,8 @@ public:
   /// caller rolls back. New tables stay until its end, because later steps need them. Each
   /// other step is rolled back at once, which releases its locks on the application's tables.
   result<void> run_steps() {
+    // Our publication can exist already, and refuse the writes of the application. The plan
+    // then has that problem, and no step is tried.
     TALLYMESH_TRY(const bool may_write, lets_application_write());
     for (const auto& step : may_write ? plan_.set_up : std::vector<set_up_step>()) {
       const bool creates = step.action == step_kind::create_tables
@@ -89,6 +91,8 @@ result<void> try_set_up(const settings& file, local_database& local, plan& plann
   // While grants are missing, the plan says so already, and a trial would only be refused.
   if (file.kafka || !planned.grants.empty()) return {};
   trial attempt(file, local, planned);
+  // Only PostgreSQL has a text for `begin_trial`. The other databases run probes, if they have
+  // any.
   if (local.sql().fill("begin_trial").empty()) return attempt.run_probes();
   TALLYMESH_CHECK(local.execute("begin"));
   const auto done = attempt.run_steps();

@@ -54,6 +54,8 @@ public:
                           || described.kind == column_kind::datetime;
     if (family_ == database_family::mysql && has_date)
       described.inexactness = "Debezium writes MySQL's 0000-00-00 as NULL, or as 1970-01-01";
+    // A NUMERIC without a declared precision has a variable scale. In other encodings we know
+    // it by its length, which is one that no column can declare.
     out_.is_long_number =
         out_.format == encoding::variable_decimal
         || (source_type_ == "numeric"
@@ -96,6 +98,7 @@ private:
     if (family_ != database_family::postgresql) return false;
     if (out_.format != encoding::array)
       return source_type_.starts_with('_'); // include.unknown.datatypes
+    // `tested` has integers of 4 and 8 bytes, but none of 2, so `int16` is never among them.
     return source_type_.empty() ? text_at(field_.at("items"), "type") == "int16"
                                 : std::ranges::count(tested, source_type_) == 0;
   }
@@ -140,6 +143,7 @@ private:
     take(source_type_ == "bpchar" || source_type_ == "char" ? encoding::padded_text
                                                             : encoding::text,
          column_kind::text, has_length ? fmt::format("varchar({})", length_) : "longtext");
+    // A list with a backslash can have a comma within a choice, so we do not split it.
     if (const auto allowed = parameter("allowed");
         is(".Enum") && allowed.find('\\') == allowed.npos) // it escapes a comma
       out_.described.choices = contracts::key_parts(allowed);
@@ -507,6 +511,8 @@ std::string interval_text(std::string_view iso) {
     else
       number += c;
   std::vector<std::string> words;
+  // PostgreSQL writes a plus sign before a positive part that follows a negative one, as in
+  // "-1 days +02:00:00".
   bool follows_negative = false;
   for (const auto& [unit, word] : {std::pair("Y", " year"), {"M", " mon"}, {"D", " day"}}) {
     const auto& amount = amounts[unit];

@@ -39,6 +39,10 @@ std::optional<route> follow_foreign_key(const route& from, const foreign_key& ke
           /*deletes=*/parent.deletes && action == cascade};
   std::vector<sql_fragment> changes;
   std::vector<std::string> columns;
+  // For each column of the key, we join the child to the old value of the parent. If the
+  // parent's column is assigned, `changes` tests whether it really changes: `binary` also sees
+  // a difference that the collation ignores, and `<=>` compares NULL too. The child then gets
+  // NULL or the parent's new value.
   for (const auto& part : key.parts) {
     columns.push_back(part.child);
     const auto old = parent.alias + "." + identifier(part.parent);
@@ -90,6 +94,8 @@ sql_fragment index_hint(const local_table& table, const std::vector<std::string>
 /// incomplete, except for the direct children.
 std::vector<cascade_path> cascade_paths(const capture& root, bool is_delete) {
   std::vector<route> routes{{{&root, "old", {}, {}, is_delete}}};
+  // The trigger serves every update, so any column of the root can get a new value. A delete
+  // assigns none.
   if (!is_delete) routes.front().updated = {&root};
   for (const auto& column : is_delete ? std::span<const local_column>() : root.table.columns)
     routes.front().path.assigned[column.name] = "new." + identifier(column.name);

@@ -345,11 +345,14 @@ result<void> stream_sender::hold(large_transaction& large) {
   TALLYMESH_CHECK(large.changes.rewind());
   while (large.changes.has_more()) {
     TALLYMESH_TRY(auto segment, large.changes.next_segment());
+    // L7: these changes come from the file and not from the streamer, so we must mark those of
+    // erased rows ourselves.
     if (!end.is_repair()) machine_->watched().screen(segment);
     for (auto& change : segment) {
       // The file has the refused change as it was read, so it lacks the cause of the refusal.
       if (large.refused && change.number == large.refused->cause.number)
         change = large.refused->cause;
+      // The changes before `sent` are on the chain, and have moved their positions already.
       if (change.number >= context.sent) streaming::advance(passing.reached, change.reached);
     }
     TALLYMESH_TRY(auto held, holder_for(segment, end.is_repair()));
@@ -441,6 +444,8 @@ result<bool> stream_sender::begin_round() {
 result<std::string> stream_sender::end_round() {
   using phase = large_transaction::phase;
   if (!is_sending()) {
+    // Nothing has moved, but the source needs this call anyway. For example, the reader of a
+    // log sends its regular reports to the server there.
     TALLYMESH_CHECK(log_.confirm({}));
     return std::string();
   }

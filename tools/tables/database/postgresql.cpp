@@ -18,7 +18,7 @@ using pg_result = handle<PGresult, PQclear>;
 constexpr auto pg_session = "set TimeZone = 'UTC'; set DateStyle = 'ISO, YMD';"
                             "set IntervalStyle = 'iso_8601'; set extra_float_digits = 3;"
                             "set bytea_output = 'hex'; begin read only;"
-                            // Limits for applications would end each attempt at the same row.
+                            // Timeouts meant for applications would end each long read early.
                             "set local statement_timeout = 0;"
                             "select pg_catalog.set_config(name, '0', true)"
                             " from pg_catalog.pg_settings where name in"
@@ -335,6 +335,8 @@ public:
     received_.reset(buffer);
     if (size == 0) return std::nullopt;
     if (size < 0) {
+      // After a failed read there is no result. libpq gives a null result the status
+      // PGRES_FATAL_ERROR, so the message of the connection is then reported.
       const pg_result answer(size == stream_ended ? PQgetResult(link_.get()) : nullptr);
       if (PQresultStatus(answer.get()) == PGRES_FATAL_ERROR)
         return pg_failure(link_.get(), answer.get());

@@ -85,6 +85,8 @@ private:
     for (const auto number : searched_fields(table)) {
       if (!contracts::value_from_text(table.fields[number], text_)) continue;
       const condition equality{table.fields[number].name, relation::eq, text_};
+      // `select_rows` reads nothing, and only tells whether this condition is enough. If it is
+      // not, the index may begin with the owner, so we try it with each owner in front.
       if (select_rows(context_.rights, table, {table.full_name, {equality}})) {
         TALLYMESH_CHECK(add_selected(table, {equality}, enough));
         continue;
@@ -156,6 +158,8 @@ private:
   result<void> find_prefix(contracts::visible_rows& visible, const key_texts& parts) {
     const auto& table = visible.table();
     const row_scan scan(context_, table, UINT64_MAX);
+    // As in `by_index`, we skip a table in which the reader sees rows as their author, because
+    // the scan would also return the rows of others.
     if (!scan.is_exact() || parts.size() > table.key.size()) return {};
     row_query range{table.full_name};
     for (std::size_t i = 0; i < parts.size(); ++i) {

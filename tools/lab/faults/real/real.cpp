@@ -291,6 +291,7 @@ result<void> real_run::start_all() {
 // --- the script
 
 void real_run::play() {
+  // A `restore` needs a copy of the disk from an earlier time, which is its `time_span`.
   for (const auto& each : script_.statements)
     if (each.does.kind == verb::restore)
       at(began_ + each.does.time_span, [this, &each] { copy_disks(each.does); });
@@ -403,6 +404,8 @@ void real_run::apply(const act& action) {
   case verb::kill:
     return kill(targets, action.lasting);
   case verb::power_loss:
+    // This only kills all nodes, so writes that are not synced survive. The test
+    // `faults_power_loss` checks what a disk can lose.
     return kill(resolve({{node_selector::scope::all, 0}}), action.lasting);
   case verb::start:
     for (const auto each : targets)
@@ -526,7 +529,8 @@ void real_run::finish_decision() {
   if (verb == verb::rekey)
     if (const auto done = mesh_->use_new_key(node); !done)
       report(std::nullopt, done.error().context);
-  // `use_new_key` has ended the node. It starts again, unless it was down before.
+  // An added node starts now. After `rekey`, `use_new_key` has ended the node, and it starts
+  // again unless it was down before. A removed node still runs, so `start` does nothing.
   if (verb == verb::add || !down_.contains(node)) start(node);
 }
 
@@ -802,6 +806,8 @@ void real_run::heal() {
   }
 }
 
+/// This also checks `no_double_vote`, because the status of a node has its count of evidence.
+/// So any call can make the run fail.
 std::vector<real_run::node_height> real_run::heights() {
   std::vector<node_height> found;
   const auto answers = statuses(pace_.stretched(2000ms));

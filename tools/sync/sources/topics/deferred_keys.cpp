@@ -73,6 +73,7 @@ result<bool> deferred_keys::follow(const table_binding& binding, const debezium:
   const bool takes_key = change.is_insert || !change.old_key.empty();
   const bool is_rewritten =
       takes_key ? taken_.contains(key) : !change.is_delete() && !event.before.empty();
+  // The key of a TRUNCATE is `all_rows_of` its table, which `occupant_before_commit` looks for.
   if (event.type == debezium::event::kind::truncate || is_rewritten) rewritten_.insert(key);
   if (takes_key) taken_.insert(key);
   // With boundaries, the streamer sends the net effect, so it is enough to know which row is
@@ -88,6 +89,8 @@ deferred_keys::occupant_before_commit(const table_binding& binding, const row_ke
   const auto all_rows = streaming::all_rows_of(key.table);
   TALLYMESH_TRY(const auto held, held_.look_up({key, all_rows}));
   bool has_old_row = false;
+  // A held row of group 0 was discarded. Any other one hides the chain's row if that row has
+  // left the key, or if a newer version is held.
   if (const auto row = held.find(key); row != held.end() && row->second.group != 0
                                        && (row->second.has_left || row->second.version())) {
     has_old_row = row->second.version()
@@ -98,6 +101,8 @@ deferred_keys::occupant_before_commit(const table_binding& binding, const row_ke
     TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *binding.declared, key));
     has_old_row = is_same_row(binding, last.row, old_row);
   }
+  // If the key has had a further version at this commit time, the event can mean that one,
+  // which we cannot see. And a row that we have found may since have gone with a TRUNCATE.
   if (!has_old_row)
     return rewritten_.contains(short_hash_of(key)) ? occupant::unknown : occupant::other_row;
   const bool is_truncated =
