@@ -34,4 +34,10 @@ return {
     },
     own_sales = { key = { "province", "id" }, fields = sale, read = all, store = all },
   },
+  actions = {
+    place = { may = { "hq" }, params = { order_id = id }, run = function(ctx, p)
+      ctx.require(ctx.get("orders", p.order_id) == nil, "placed_twice")
+      ctx.store("orders", { order_id = p.order_id, state = "new", customer = "caller" })
+    end },
+  },
 }

@@ -273,9 +273,13 @@ public:
   }
 
   /// Sets `key_hash`, and refuses the row if an earlier one has its key. With `repeats_rows`,
-  /// an exact repetition of the earlier row is allowed; `row_groups` then drops it.
+  /// an exact repetition of the earlier row is allowed; `row_groups` then drops it. A call has
+  /// no key, so all its arguments stand for one if they are repeated in each line.
   void note_key(input_row& row) {
-    if (declared != nullptr) row.key_hash = key_hash_of(*declared, row);
+    if (declared != nullptr)
+      row.key_hash = key_hash_of(*declared, row);
+    else if (repeats_rows && row.problem.empty())
+      row.key_hash = std::hash<std::string>()(row.object) | 1;
     if (row.key_hash == 0) return;
     const first_use this_use{row.line, std::hash<std::string>()(row.object)};
     const auto [first, is_new] = keys_.try_emplace(row.key_hash, this_use);
@@ -286,8 +290,8 @@ public:
 
   /// False if the row need not be sent.
   result<bool> prepare(input_row& row) {
-    if (declared == nullptr) return true;
     note_key(row);
+    if (declared == nullptr) return true;
     TALLYMESH_CHECK(erased_.refuse_if_erased(client_, row));
     if (!edited_ || edited_->reduce(row)) return true;
     ++left_out;
@@ -429,17 +433,23 @@ result<load_summary> send_transactions(const store_options& options, const table
                                        const std::vector<gateway>& gateways,
                                        client::connection& client, row_feed& feed) {
   row_groups collected(options.group_by);
-  feed.repeats_rows = options.lines.file == options.source.file;
-  TALLYMESH_CHECK(collect(feed, /*are_lines=*/false, options.group_by, collected));
   table_name lines_table;
+  row_feed lines(client, options, source_of_lines(options));
   if (!options.lines_table.empty()) {
     TALLYMESH_TRY(lines_table, table_name::from_text(options.lines_table));
-    row_feed lines(client, options, source_of_lines(options));
     TALLYMESH_CHECK(lines.open(lines_table, /*is_call=*/false, /*is_file=*/true));
     if (lines.declared == nullptr)
       return make_error(errc::not_found, "--lines-table: there is no table "
                                              + options.lines_table
                                              + "; `tally tables` lists them");
+  }
+  // Unless the lines are in the same sheet, two equal calls are both meant.
+  const bool shares_sheet =
+      lines.reader && lines.reader->sheet_name() == feed.reader->sheet_name();
+  feed.repeats_rows =
+      options.lines.file == options.source.file && (feed.declared != nullptr || shares_sheet);
+  TALLYMESH_CHECK(collect(feed, /*are_lines=*/false, options.group_by, collected));
+  if (lines.declared != nullptr) {
     TALLYMESH_TRY(const auto field,
                   group_field_of(*lines.declared, feed.declared, options.group_by));
     TALLYMESH_CHECK(collect(lines, /*are_lines=*/true, field, collected));
