@@ -566,7 +566,11 @@ exit_code run_delete(const delete_options& options, const invocation& args) {
   bool all_done = true;
   for (std::size_t i = 0; i < operations.size(); ++i) {
     auto receipt = perform(client, operations[i]);
-    if (!receipt) return report(receipt.error());
+    if (!receipt) {
+      // The earlier rows may be deleted, and the caller must learn that.
+      if (args.json() && !receipts.empty()) print_json(receipts);
+      return report(receipt.error());
+    }
     all_done = all_done && receipt->ok;
     if (!args.json()) {
       auto why = receipt->description;
