@@ -49,10 +49,12 @@ std::string sender_of(const xml_options& options, const configs::message_mapping
   return mapping.senders.begin()->first;
 }
 
+using xml_refusal = std::optional<xml::verdict>;
+
 /// Empty if the contract takes the operation.
-result<std::string> fault_of(const xml_options& options, const std::string& sender,
+result<xml_refusal> fault_of(const xml_options& options, const std::string& sender,
                              const contracts::unchecked_operation& operation) {
-  if (options.contract.empty()) return std::string();
+  if (options.contract.empty()) return xml_refusal();
   TALLYMESH_TRY(const auto source, read_contract_file(options.contract));
   TALLYMESH_TRY(auto contract, check_contract(source, options.contract));
   const auto tier = contracts::tier_named(options.tier);
@@ -71,7 +73,7 @@ result<std::string> fault_of(const xml_options& options, const std::string& send
                                     .scopes = contracts::scope_set::all()};
   const auto checked =
       contracts::operation_reader({find_contract, author, 0, {}, 0}).check(operation).content;
-  return checked ? std::string() : checked.error().context;
+  return checked ? xml_refusal() : xml_refusal(xml::verdict_of(checked.error()));
 }
 
 /// As if the operation had been executed in block 1.
@@ -85,21 +87,12 @@ std::string answer_text(const xml::exchange& exchange, configs::answer_code code
   return exchange.answer(verdict).text;
 }
 
-json::object answers_of(const xml::exchange& exchange, const std::string& fault) {
+json::object answers_of(const xml::exchange& exchange, const xml_refusal& refused) {
   json::object out;
-  if (exchange.refused()) {
-    auto why = *exchange.refused();
+  if (refused) {
+    auto why = *refused;
     why.time_ms = wall_clock_ms();
     out["refused"] = exchange.answer(why).text;
-    return out;
-  }
-  if (!fault.empty()) {
-    xml::verdict verdict;
-    verdict.code = configs::answer_code::bad_body;
-    verdict.time_ms = wall_clock_ms();
-    verdict.outcome = "bad_body";
-    verdict.reason = fault;
-    out["refused"] = exchange.answer(verdict).text;
     return out;
   }
   out["done"] = answer_text(exchange, configs::answer_code::done, "done");
@@ -123,15 +116,16 @@ exit_code run_check(const xml_options& options, const invocation& args) {
   const auto sender = sender_of(options, *map->messages());
   const auto request = request_in(*sample);
   const xml::exchange exchange(map->messages(), sender, request.content_type, request.body);
-  std::string fault;
+  xml_refusal refused;
   if (exchange.refused()) {
-    fault = exchange.refused()->reason;
+    refused = *exchange.refused();
   } else {
     auto checked = fault_of(options, sender, exchange.operation());
     if (!checked) return report(checked.error());
-    fault = std::move(*checked);
+    refused = std::move(*checked);
   }
-  const auto answers = answers_of(exchange, fault);
+  const auto fault = refused ? refused->reason : std::string();
+  const auto answers = answers_of(exchange, refused);
   if (args.json()) {
     json::object out{{"sender", sender}, {"refused", fault}, {"answers", answers}};
     if (!exchange.refused()) out["operation"] = contracts::to_json(exchange.operation());
