@@ -43,10 +43,18 @@ sample_request request_in(const std::string& text) {
   return out;
 }
 
-/// The account that a person most likely means.
+/// The account that a person most likely means, perhaps with its party.
 std::string sender_of(const xml_options& options, const configs::message_mapping& mapping) {
   if (!options.sender.empty() || mapping.senders.empty()) return options.sender;
   return mapping.senders.begin()->first;
+}
+
+/// A mapping names the accounts of its own node without their party, and all others with it.
+std::string name_in_mapping(const std::string& sender,
+                            const configs::message_mapping& mapping) {
+  const auto account = sender.substr(0, sender.find('@'));
+  return mapping.senders.contains(account) && !mapping.senders.contains(sender) ? account
+                                                                                : sender;
 }
 
 using xml_refusal = std::optional<xml::verdict>;
@@ -64,15 +72,26 @@ result<xml_refusal> fault_of(const xml_options& options, const std::string& send
   const auto find_contract = [&](std::string_view name) {
     return name == contract.name ? &contract : nullptr;
   };
-  // Without a mesh, we do not know the sender's party, so it gets a made-up name. A right that
-  // the contract gives to the real party therefore does not count here. Lane, chain and time
-  // are not known either, so the reader gets zeros for them.
-  const contracts::principal author{.name = sender,
-                                    .party = "this-node",
-                                    .tier = *tier,
-                                    .scopes = contracts::scope_set::all()};
+  // Without a mesh, we know the sender's party only if its name has one. Otherwise it gets a
+  // made-up party, to which the contract gives no right. We assume that the administrator has
+  // granted the scopes and roles that the account needs. Lane, chain and time are not known
+  // either, so the reader gets zeros for them.
+  const auto at = sender.find('@');
+  const bool has_party = at != sender.npos;
+  contracts::principal author{.name = sender.substr(0, at),
+                              .party = has_party ? sender.substr(at + 1) : "this-node",
+                              .tier = *tier,
+                              .scopes = contracts::scope_set::all()};
+  contracts::for_each_rights(
+      contract, [&](const std::string&, const std::vector<contracts::grantee>& list) {
+        for (const auto& each : list)
+          if (!each.role.empty()) author.roles.insert(each.role);
+      });
   const auto checked =
       contracts::operation_reader({find_contract, author, 0, {}, 0}).check(operation).content;
+  if (!checked && checked.error().code == errc::forbidden && !has_party)
+    std::cerr << "if the right depends on the party, name it: --as " << printable(sender)
+              << "@PARTY\n";
   return checked ? xml_refusal() : xml_refusal(xml::verdict_of(checked.error()));
 }
 
@@ -113,14 +132,15 @@ exit_code run_check(const xml_options& options, const invocation& args) {
     return report(make_error(errc::bad_config, options.map + ": has no [message]"));
   const auto sample = configs::read_bounded(options.sample);
   if (!sample) return report(sample.error());
-  const auto sender = sender_of(options, *map->messages());
+  const auto author = sender_of(options, *map->messages());
+  const auto sender = name_in_mapping(author, *map->messages());
   const auto request = request_in(*sample);
   const xml::exchange exchange(map->messages(), sender, request.content_type, request.body);
   xml_refusal refused;
   if (exchange.refused()) {
     refused = *exchange.refused();
   } else {
-    auto checked = fault_of(options, sender, exchange.operation());
+    auto checked = fault_of(options, author, exchange.operation());
     if (!checked) return report(checked.error());
     refused = std::move(*checked);
   }
@@ -164,8 +184,9 @@ void add_xml(command& program) {
   check.required_option("--sample", options->sample,
                         "The body of a request, or a whole one that begins with POST");
   check.option("--contract", options->contract, "Also check the operation against this file");
-  check.option("--as", options->sender,
-               "Account that sends it (default: the first one in the mapping)");
+  check.option(
+      "--as", options->sender,
+      "Account that sends it, as NAME or NAME@PARTY (default: the first one in the mapping)");
   check.option("--tier", options->tier, "Tier of its node, for --contract (default: level1)");
   check.on_run([options](const invocation& args) { return run_check(*options, args); });
 }
