@@ -169,7 +169,9 @@ source_map::source_map(std::string_view source) {
       }
       if (opens) {
         if (open.size() == max_depth) return;
-        open.push_back({pending});
+        // The path is copied for each token in the table. If it is too long to be noted, so are
+        // all below it, and we keep only enough of it to see that.
+        open.push_back({pending.substr(0, max_path_bytes + 1)});
       }
     }
     now = after;

@@ -68,6 +68,13 @@ BOOST_AUTO_TEST_CASE(invalid_text_is_mapped_as_far_as_possible) {
   BOOST_TEST(source_map("return { " + std::string(100'000, '{')).line_of("[1]") == 1u);
 }
 
+// To copy the key for each comma would take minutes.
+BOOST_AUTO_TEST_CASE(a_long_key_does_not_slow_down_its_table, *boost::unit_test::timeout(60)) {
+  const source_map map("return { " + std::string(8'000'000, 'k') + " = {"
+                       + std::string(500'000, ',') + "},\n last = 1 }");
+  BOOST_TEST(map.line_of("last") == 2u);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace contract_source_map_tests
