@@ -522,11 +522,16 @@ private:
     value_map values;
     if (const auto typed = typed_expectations(*table_, expect->get_object(), values); !typed)
       return within("expect", typed.error());
-    // This misses a hidden field that is named by an alias. The engine still refuses that,
-    // because it replaces aliases before it checks.
+    const auto has_name = [&](const std::string& name) {
+      return find(values, name) != nullptr || find(values, "sha256(" + name + ")") != nullptr;
+    };
+    const auto has_alias_of = [&](const std::string& name) {
+      return std::ranges::any_of(table_->aliases, [&](const auto& alias) {
+        return alias.second == name && has_name(alias.first);
+      });
+    };
     for (const auto& [number, readers] : table_->hidden)
-      if (const auto& name = table_->fields[number].name;
-          find(values, name) != nullptr || find(values, "sha256(" + name + ")") != nullptr)
+      if (const auto& name = table_->fields[number].name; has_name(name) || has_alias_of(name))
         TALLYMESH_CHECK(check_right(readers, "expect a value of the hidden field",
                                     table_->name + "." + name, &row));
     return value(std::move(values));

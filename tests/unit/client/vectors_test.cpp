@@ -92,6 +92,34 @@ BOOST_AUTO_TEST_CASE(values_are_exact_or_refused) {
     }
 }
 
+/// Why `action` on a table with a hidden, renamed field is refused; empty if it is not.
+static std::string refusal_on_staff(const std::string& action, const std::string& arguments) {
+  const std::string staff = R"(return { contract = "staff", version = 1, tables = { people = {
+    key = {"id"}, fields = { id = int64, pay = optional(int64) }, hide = { pay = {"hq"} },
+    renamed = { wage = "pay" }, aliases = {"wage"},
+    read = {"anyone"}, store = {"anyone"}, erase = {"anyone"} } } })";
+  const contracts::contract declared = contracts::parse(staff, "staff", {}, {}).value();
+  const contracts::principal author{
+      .name = "clerk", .party = "coop", .scopes = contracts::scope_set::all()};
+  const auto request = R"({"id":")" + std::string(32, '1')
+                       + R"(","contract":"staff","action":")" + action
+                       + R"(","arguments":{"table":"people",)" + arguments + "}}";
+  const auto checked =
+      contracts::operation_reader({.find_contract = [&](auto) { return &declared; },
+                                   .author = author,
+                                   .lane = author.home,
+                                   .is_before_signing = true})
+          .read_json(request)
+          .content;
+  return checked ? std::string() : checked.error().context;
+}
+
+BOOST_AUTO_TEST_CASE(a_condition_on_a_hidden_field_is_refused_under_its_alias) {
+  BOOST_TEST(refusal_on_staff("store", R"("row":{"id":1},"expect":"present")") == "");
+  BOOST_TEST(refusal_on_staff("store", R"("row":{"id":1},"expect":{"wage":5})")
+                 .ends_with("hidden field staff.people.pay"));
+}
+
 BOOST_AUTO_TEST_CASE(operations_have_these_encodings_digests_and_signatures) {
   fixture::server gateway([&](const fixture::received_request& request) {
     tallymesh::api::contract_with_source declared;
