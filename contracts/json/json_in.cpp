@@ -758,6 +758,7 @@ private:
     TALLYMESH_CHECK(read_table({{"key", &key}, {"reason", &reason}}));
     // An erasure has its own kind of condition, so `read_key` must not read it.
     const auto* expect = std::exchange(expect_, nullptr);
+    if (expect != nullptr && expect->is_null()) expect = nullptr;
     TALLYMESH_CHECK(read_key(*key, table_->erasers, "erase from"));
     if (expect != nullptr && *expect != "absent")
       return make_refusal(outcome::malformed_arguments,

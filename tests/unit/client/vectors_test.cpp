@@ -120,6 +120,10 @@ BOOST_AUTO_TEST_CASE(a_condition_on_a_hidden_field_is_refused_under_its_alias) {
                  .ends_with("hidden field staff.people.pay"));
 }
 
+BOOST_AUTO_TEST_CASE(null_is_no_condition_of_an_erasure) {
+  BOOST_TEST(refusal_on_staff("erase", R"("key":[1],"reason":"asked","expect":null)") == "");
+}
+
 BOOST_AUTO_TEST_CASE(operations_have_these_encodings_digests_and_signatures) {
   fixture::server gateway([&](const fixture::received_request& request) {
     tallymesh::api::contract_with_source declared;
