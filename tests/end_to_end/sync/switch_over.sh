@@ -120,7 +120,9 @@ adopt_names_a_sequence_that_is_no_default() {
 
 scenario a_database_that_differs_does_not_take_over sqlite
 a_database_that_differs_does_not_take_over() {
-  share_with_partner 'create table items (id int primary key, name text)'
+  share_with_partner 'create table items (id int primary key, name text); create table notes (id int primary key)'
+  sed -i '/^chain *= "app.notes"/a read_only = true' sync.toml # no sign of an interrupted hand-over
+  file_has sync.toml 'read_only = true'
   db "insert into items values (1, 'right')"
   once
   bypass_capture "insert into items values (2, 'missed')"

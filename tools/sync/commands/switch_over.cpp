@@ -427,10 +427,11 @@ outcome hand_over(const settings& file, const switch_options& options, const inv
   TALLYMESH_CHECK(check_nothing_is_stuck(file, sides.local));
   TALLYMESH_TRY(const auto state, sides.local.state());
   // After an interrupted hand-over, the tables are read-only already. An early comparison would
-  // then prevent no outage, and `stop_writing` compares them anyway. The test covers all tables
-  // of the file, so a read-only table of another contract also skips this comparison.
-  if (sides.planned.is_loaded(state)
-      && std::ranges::none_of(file.tables, &table_settings::is_read_only))
+  // then prevent no outage, and `stop_writing` compares them anyway.
+  const bool is_writable = std::ranges::any_of(file.tables, [&](const table_settings& table) {
+    return concerns(contracts, table) && !table.is_read_only;
+  });
+  if (sides.planned.is_loaded(state) && is_writable)
     TALLYMESH_CHECK(check_equal(file, sides, contracts));
   TALLYMESH_TRY(auto receiver, as_receiver(file, contracts));
   TALLYMESH_TRY(auto rehearsed, rehearsal::of(receiver, options));
