@@ -1148,7 +1148,7 @@ result<real_outcome> run_real(const script& script, const real_options& options)
   for (auto& each : located.contracts)
     each = fs::absolute(fs::path(script.file).parent_path() / each, ignored);
   auto done = real_run(located, options).run();
-  if (done && !done->passed() && options.reduce_for.count() > 0
+  if (done && !done->passed() && options.reduce_for.count() > 0 && !done->folder.empty()
       && !(options.stop && options.stop()))
     write_reduced(located, options, *done);
   return done;
