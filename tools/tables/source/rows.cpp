@@ -1,6 +1,5 @@
 #include "tools/tables/source/rows.hpp"
 
-#include "configs/document.hpp"
 #include "configs/mapping/amounts.hpp"
 #include "tools/common/mesh.hpp"
 #include "tools/tables/source/archive.hpp"
@@ -11,9 +10,7 @@
 #include <boost/algorithm/string/predicate.hpp>
 #include <cerrno>
 #include <cstring>
-#include <filesystem>
 #include <fstream>
-#include <sstream>
 
 namespace tallymesh::tally {
 
@@ -559,22 +556,13 @@ result<void> write_refused(const row_source& source, const std::vector<refused_r
   for (const auto& each : refused)
     refused_by_line.emplace(each.line, &each);
   TALLYMESH_TRY(auto reader, row_reader::open(source));
-  const auto copy_to = [&](std::ostream& stream) -> result<void> {
-    if (reader.has_columns()) return copy_rows(reader, refused_by_line, stream);
-    TALLYMESH_TRY(auto objects, open_table(source));
-    return copy_rows(std::get<json_reader>(objects), refused_by_line, stream);
-  };
-  // A user who corrects refused rows in several rounds names the same file again. Opening it
-  // for writing would empty it before we have read it, so we replace it at the end.
-  std::error_code failed;
-  const auto existing = std::filesystem::canonical(to, failed);
-  if (!failed && std::filesystem::equivalent(existing, source.file, failed)) {
-    std::ostringstream copied;
-    TALLYMESH_CHECK(copy_to(copied));
-    return configs::replace_file(existing, copied.str());
-  }
   std::ofstream out(to, std::ios::binary);
-  TALLYMESH_CHECK(copy_to(out));
+  if (reader.has_columns()) {
+    TALLYMESH_CHECK(copy_rows(reader, refused_by_line, out));
+  } else {
+    TALLYMESH_TRY(auto objects, open_table(source));
+    TALLYMESH_CHECK(copy_rows(std::get<json_reader>(objects), refused_by_line, out));
+  }
   if (!out.flush()) return make_error(errc::storage, to + ": " + std::strerror(errno));
   return {};
 }

@@ -492,12 +492,10 @@ result<store_result> store(const store_options& options) {
       {.retry_for = std::chrono::seconds(options.timeout_s), .on_waiting = report_waiting});
   row_feed feed(client, options, options.source);
   TALLYMESH_CHECK(feed.open(table, !options.call.empty(), is_file));
-  TALLYMESH_CHECK(check_not_input("--refused", options.refused, {options.source.map}));
-  // The refused rows may replace their source only if all its other rows get stored. A workbook
-  // can have more sheets.
-  if (options.is_dry_run || !options.part.empty() || !feed.reader->sheet().empty()) {
-    TALLYMESH_CHECK(check_not_input("--refused", options.refused, {options.source.file}));
-  }
+  // The copy of a damaged row lacks a part of it, so the copy must never replace the original.
+  TALLYMESH_CHECK(
+      check_not_input("--refused", options.refused,
+                      {options.source.file, options.source.map, options.lines.file}));
   TALLYMESH_TRY(auto done, options.has_transactions()
                                ? send_transactions(options, table, gateways, client, feed)
                                : send_rows(options, table, gateways, feed));
