@@ -75,7 +75,7 @@ bytes to_value(bytes_view key, const sealed_batch& sealed) {
   put_bytes(content, sealed.content.parent.raw);
   put_integer(content, static_cast<std::uint32_t>(sealed.content.operations.size()));
   put_bytes(content, sealed.signed_by.raw);
-  auto value = seal_record(batch_kind, key, content);
+  auto value = checksummed_record(batch_kind, key, content);
   put_compressed(value, batch_kind, key, sealed.body, batch_piece_bytes);
   return value;
 }

@@ -67,15 +67,15 @@ std::string hex_name(bytes_view key) { return "key " + to_hex(key); }
 
 std::uint64_t checksum_of(bytes_view value) { return XXH3_64bits(value.data(), value.size()); }
 
-void put_sealed(bytes& out, const record_kind& kind, bytes_view key, bytes_view content) {
+void put_checksummed(bytes& out, const record_kind& kind, bytes_view key, bytes_view content) {
   put_integer(out, checksum(kind, key, content));
   put_bytes(out, content);
 }
 
-bytes seal_record(const record_kind& kind, bytes_view key, bytes_view content) {
+bytes checksummed_record(const record_kind& kind, bytes_view key, bytes_view content) {
   bytes value;
   value.reserve(checksum_bytes + content.size());
-  put_sealed(value, kind, key, content);
+  put_checksummed(value, kind, key, content);
   return value;
 }
 
@@ -126,7 +126,7 @@ static bytes pack_content(block_height height, std::size_t receipts, std::size_t
   put_integer(header, static_cast<std::uint32_t>(changes));
   put_integer(header, static_cast<std::uint64_t>(time_ms));
   const auto key = height_key(height);
-  auto value = seal_record(execution_kind, key, header);
+  auto value = checksummed_record(execution_kind, key, header);
   put_compressed(value, execution_kind, key, content, execution_piece_bytes);
   return value;
 }

@@ -1,6 +1,6 @@
 // Encoding of keys and values. Integers in keys are big-endian, so that LMDB sorts them as
-// numbers. A *sealed* value starts with a checksum over store, kind, key and content. Internal
-// to this folder; any thread.
+// numbers. A *checksummed* value starts with a checksum over store, kind, key and content.
+// Internal to this folder; any thread.
 #pragma once
 
 #include "messages/protocol/block.hpp"
@@ -93,8 +93,8 @@ constexpr std::size_t checksum_bytes = 8;
 /// A hash of the whole value, to find out later whether it has changed. It is not stored.
 std::uint64_t checksum_of(bytes_view value);
 /// Checksum, then `content`.
-bytes seal_record(const record_kind& kind, bytes_view key, bytes_view content);
-void put_sealed(bytes& out, const record_kind& kind, bytes_view key, bytes_view content);
+bytes checksummed_record(const record_kind& kind, bytes_view key, bytes_view content);
+void put_checksummed(bytes& out, const record_kind& kind, bytes_view key, bytes_view content);
 /// The content. Fails with damaged.
 bytes_view open_record(const record_kind& kind, bytes_view key, bytes_view value);
 [[noreturn]] void fail_damaged(const record_kind& kind, bytes_view key, std::string_view why);
@@ -128,8 +128,8 @@ block_record record_of(const sealed_block& sealed);
 /// Fails with damaged.
 block_ptr open_block_record(const record_kind& kind, bytes_view key, block_record record);
 
-/// Compresses `content` in pieces of `piece_bytes`, each sealed, so that a part can be read
-/// without the rest.
+/// Compresses `content` in pieces of `piece_bytes`, each checksummed, so that a part can be
+/// read without the rest.
 void put_compressed(bytes& out, const record_kind& kind, bytes_view key, bytes_view content,
                     std::size_t piece_bytes);
 

@@ -52,7 +52,7 @@ void write_owner(write_transaction& tx, const owner_record& owner) {
   bytes content;
   put_integer(content, owner.node);
   put_integer(content, owner.starts);
-  tx.put(owners, key, seal_record(owner_kind, key, content));
+  tx.put(owners, key, checksummed_record(owner_kind, key, content));
 }
 
 struct stored_record {
@@ -74,20 +74,20 @@ bytes start_key(std::uint32_t epoch, view_number view, entry_kind kind = {}) {
 stored_record to_stored(std::uint32_t epoch, const vote& own_vote) {
   auto key = start_key(epoch, own_vote.position, entry_kind::own_vote);
   put_integer(key, static_cast<std::uint8_t>(own_vote.kind));
-  auto value = seal_record(vote_kind, key, encode(own_vote));
+  auto value = checksummed_record(vote_kind, key, encode(own_vote));
   return {std::move(key), std::move(value), to_string(own_vote.kind)};
 }
 
 stored_record to_stored(std::uint32_t epoch, const own_proposal& proposed) {
   auto key = start_key(epoch, proposed.block->content.view, entry_kind::own_proposal);
-  auto value = seal_record(proposal_kind, key, encode(record_of(*proposed.block)));
+  auto value = checksummed_record(proposal_kind, key, encode(record_of(*proposed.block)));
   return {std::move(key), std::move(value), "proposal"};
 }
 
 stored_record to_stored(std::uint32_t epoch, const kept_block& kept) {
   auto key = start_key(epoch, kept.block->content.view, entry_kind::block);
   put_bytes(key, kept.block->id.raw);
-  auto value = seal_record(kept_block_kind, key, encode(record_of(*kept.block)));
+  auto value = checksummed_record(kept_block_kind, key, encode(record_of(*kept.block)));
   return {std::move(key), std::move(value), {}};
 }
 
@@ -95,7 +95,7 @@ stored_record to_stored(std::uint32_t epoch, const certificate& certified) {
   auto key = start_key(epoch, certified.view, entry_kind::certificate);
   put_integer(key, static_cast<std::uint8_t>(certified.kind));
   put_bytes(key, certified.block.raw);
-  auto value = seal_record(certificate_kind, key, encode(certified));
+  auto value = checksummed_record(certificate_kind, key, encode(certified));
   return {std::move(key), std::move(value), {}};
 }
 

@@ -135,7 +135,7 @@ static block_height noted_height(const transaction& tx, std::string_view key) {
 
 void put_segment(write_transaction& tx, const segment& entry) {
   const auto key = height_key(entry.last);
-  tx.put(ledger_records::segments, key, seal_record(segment_kind, key, encode(entry)));
+  tx.put(ledger_records::segments, key, checksummed_record(segment_kind, key, encode(entry)));
   // Many reads must know where the history is complete. So `heads` notes the end of the gap and
   // that of the blocks that are given up, and these reads need not search the catalogue.
   if (entry.is_given_up() && entry.last > noted_height(tx, given_up_key))

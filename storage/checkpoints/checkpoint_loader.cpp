@@ -27,12 +27,12 @@ void load_header(write_transaction& tx, const checkpoint_header& header) {
   record.full_cut = header.full_cut;
   record.execution = header.execution;
   tx.put(blocks, part_key(height, block_part::block),
-         seal_record(block_kind, key, encode(record)));
+         checksummed_record(block_kind, key, encode(record)));
   put_log_edge(tx, height, header.log_edge);
   for (const auto& each : header.usage) {
     bytes node;
     put_integer(node, each.node);
-    tx.put(usage, node, seal_record(usage_kind, node, encode(each)));
+    tx.put(usage, node, checksummed_record(usage_kind, node, encode(each)));
   }
   put_segment(tx, {.first = 1, .last = height, .cut = header.full_cut});
   put_erased_through(tx, height); // the state has nothing that was erased until then
@@ -50,7 +50,7 @@ void load_rows(write_transaction& tx, const checkpoint_rows& run) {
     put_row_key(key, table->number, each.key);
     const bool exists = each.row || each.erased;
     put_row(content, {each.last, each.created}, each.row, table->names);
-    put_sealed(value, row_kind, key, content);
+    put_checksummed(value, row_kind, key, content);
     at.append(key, value);
     // S40.4: the peers had only the digest, because a later block has erased the row.
     if (each.erased) tx.put(hidden, key, {});
@@ -60,26 +60,26 @@ void load_rows(write_transaction& tx, const checkpoint_rows& run) {
 }
 
 void load_part(write_transaction& tx, const checkpoint_part& part) {
-  std::visit(overload{[&](const handover& ended) {
-                        const auto key = height_key(ended.height());
-                        tx.put(epochs, key, seal_record(handover_kind, key, encode(ended)));
-                      },
-                      [&](const checkpoint_header& header) { load_header(tx, header); },
-                      [](const batch_ptr&) {},
-                      [&](const checkpoint_rows& run) { load_rows(tx, run); },
-                      [&](const checkpoint_operations& run) {
-                        cursor at(tx, operations);
-                        for (const auto& [key, receipt] : run.receipts) {
-                          bytes value;
-                          put_place(value, receipt);
-                          at.append(key, value);
-                        }
-                      },
-                      [&](const checkpoint_authors& run) {
-                        for (std::size_t i = 0; i < run.blocks.size(); ++i)
-                          put_authors(tx, run.first + i, run.blocks[i]);
-                      }},
-             part);
+  std::visit(
+      overload{[&](const handover& ended) {
+                 const auto key = height_key(ended.height());
+                 tx.put(epochs, key, checksummed_record(handover_kind, key, encode(ended)));
+               },
+               [&](const checkpoint_header& header) { load_header(tx, header); },
+               [](const batch_ptr&) {}, [&](const checkpoint_rows& run) { load_rows(tx, run); },
+               [&](const checkpoint_operations& run) {
+                 cursor at(tx, operations);
+                 for (const auto& [key, receipt] : run.receipts) {
+                   bytes value;
+                   put_place(value, receipt);
+                   at.append(key, value);
+                 }
+               },
+               [&](const checkpoint_authors& run) {
+                 for (std::size_t i = 0; i < run.blocks.size(); ++i)
+                   put_authors(tx, run.first + i, run.blocks[i]);
+               }},
+      part);
 }
 
 } // namespace

@@ -20,7 +20,7 @@ inline bytes checkpoint_key(block_height height, checkpoint_record kind,
 
 template <class T>
 void put_checkpoint_record(write_transaction& tx, const bytes& key, const T& content) {
-  tx.put(checkpoints, key, seal_record(checkpoint_kind, key, encode(content)));
+  tx.put(checkpoints, key, checksummed_record(checkpoint_kind, key, encode(content)));
 }
 
 template <class T>

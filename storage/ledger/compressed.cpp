@@ -70,7 +70,7 @@ void put_compressed(bytes& out, const record_kind& kind, bytes_view key, bytes_v
   put_integer(sizes, static_cast<std::uint32_t>(content.size()));
   put_integer(sizes, static_cast<std::uint32_t>(piece_bytes));
   out.reserve(out.size() + content.size() / 2);
-  put_sealed(out, kind, key, sizes);
+  put_checksummed(out, kind, key, sizes);
   // The list of ends, with four bytes for each piece, comes before the pieces. We know the ends
   // only after compressing, so we leave room and fill it in at last.
   const auto ends_at = out.size();
@@ -79,7 +79,7 @@ void put_compressed(bytes& out, const record_kind& kind, bytes_view key, bytes_v
   for (std::size_t index = 0; !content.empty(); ++index) {
     const auto plain = content.first(std::min(piece_bytes, content.size()));
     content = content.subspan(plain.size());
-    put_sealed(out, kind, piece_key(key, index), compress_piece(plain, room));
+    put_checksummed(out, kind, piece_key(key, index), compress_piece(plain, room));
     put_integer(ends, static_cast<std::uint32_t>(out.size() - pieces_at));
   }
   std::ranges::copy(ends, out.data() + ends_at);

@@ -157,7 +157,7 @@ bytes appender::block_value(const ledger_commit& commit) const {
     if (tip.seq > 0 || &tip == &commit.full_cut.back()) record.full_cut.push_back(tip);
   record.execution = commit.execution;
   record.subtrees = new_subtrees(tx_, height, commit.execution);
-  return seal_record(block_kind, height_key(height), encode(record));
+  return checksummed_record(block_kind, height_key(height), encode(record));
 }
 
 void appender::put_block(const ledger_commit& commit, bytes_view packed) {
@@ -169,14 +169,14 @@ void appender::put_block(const ledger_commit& commit, bytes_view packed) {
   at.append(part_key(height, block_part::execution), packed);
   if (commit.finalization)
     at.append(part_key(height, block_part::finalization),
-              seal_record(finalization_kind, key, encode(*commit.finalization)));
+              checksummed_record(finalization_kind, key, encode(*commit.finalization)));
   at.append(part_key(height, block_part::block), block);
   if (commit.handover)
-    tx_.put(epochs, key, seal_record(handover_kind, key, encode(*commit.handover)));
+    tx_.put(epochs, key, checksummed_record(handover_kind, key, encode(*commit.handover)));
   for (const auto& each : commit.result->usage) {
     bytes node;
     put_integer(node, each.node);
-    tx_.put(usage, node, seal_record(usage_kind, node, encode(each)));
+    tx_.put(usage, node, checksummed_record(usage_kind, node, encode(each)));
   }
 }
 
@@ -280,7 +280,8 @@ void appender::restore(const ledger_commit& commit, bytes_view packed) {
   cursor(tx_, blocks).insert(part_key(height, block_part::execution), packed);
   if (commit.finalization)
     tx_.put(blocks, part_key(height, block_part::finalization),
-            seal_record(finalization_kind, height_key(height), encode(*commit.finalization)));
+            checksummed_record(finalization_kind, height_key(height),
+                               encode(*commit.finalization)));
   tx_.put(blocks, part_key(height, block_part::block), block);
   put_erasure_index_entries(tx_, commit);
   note_restored(tx_, height);
@@ -372,7 +373,7 @@ void appender::put_rows() {
     content.clear();
     put_row(content, links, write.row_change->after, write.record->names);
     value.clear();
-    put_sealed(value, row_kind, key, content);
+    put_checksummed(value, row_kind, key, content);
     writer->put(key, value);
     // The row exists, but we have received only its digest, because a later block erases it. It
     // is hidden until its next change.
@@ -478,7 +479,7 @@ bytes to_value(bytes_view name, const table_record& table) {
   put_varint(content, table.retired_height);
   put_varint(content, table.forgotten_height);
   put_bytes(content, table.names);
-  return seal_record(table_kind, name, content);
+  return checksummed_record(table_kind, name, content);
 }
 
 table_record new_table(const transaction& tx, std::size_t added) {

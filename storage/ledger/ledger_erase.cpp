@@ -62,7 +62,7 @@ void put_unreadable(write_transaction& tx, bytes_view key,
     put_integer(content, static_cast<std::uint32_t>(encoded.size()));
     put_bytes(content, encoded);
   }
-  tx.put(unreadable, key, seal_record(unreadable_kind, key, content));
+  tx.put(unreadable, key, checksummed_record(unreadable_kind, key, content));
 }
 
 bool is_within(const receipt& executed, const erase_bound& through) {

@@ -75,7 +75,7 @@ void ledger_records::put_log_edge(write_transaction& tx, block_height height,
   for (const auto& root : roots) {
     end += std::bit_floor(height - end);
     tx.put(kept, part_key(end, block_part::subtree),
-           seal_record(subtree_kind, height_key(end), root.raw));
+           checksummed_record(subtree_kind, height_key(end), root.raw));
   }
 }
 
@@ -108,7 +108,7 @@ result<proofs::head_ptr> log_store::signed_head() const {
 result<void> log_store::set_signed_head(const proofs::signed_head& newest) {
   return env_->write([&](write_transaction& tx) {
     const auto key = as_bytes(newest_head_key);
-    tx.put(heads, key, seal_record(signed_head_kind, key, encode(newest)));
+    tx.put(heads, key, checksummed_record(signed_head_kind, key, encode(newest)));
   });
 }
 

@@ -111,7 +111,7 @@ void put_retired_range(write_transaction& tx, const table_record& table, change_
   put_varint(content, changes.size());
   content.push_back(changes.front().retires == retirement::transient ? 1 : 0);
   if (changes.size() > 1) put_bytes(content, changes.front().key);
-  tx.put(retired, key, seal_record(retired_kind, key, content));
+  tx.put(retired, key, checksummed_record(retired_kind, key, content));
 }
 
 stored_row any_row(const transaction& tx, const table_record& table, bytes_view key) {

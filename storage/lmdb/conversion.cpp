@@ -61,7 +61,7 @@ void environment::save_backlog(write_transaction& tx, const changed_keys& change
     put_bytes(content, key);
   }
   const auto key = backlog_key(changed.last_id);
-  tx.put(meta, key, seal_record(progress_kind, key, content));
+  tx.put(meta, key, checksummed_record(progress_kind, key, content));
 }
 
 /// The keys of all saved lists. None if there are more than `max_saved_keys`.
@@ -106,7 +106,7 @@ void file_copy::save_position(write_transaction& to, database in, bytes_view las
   put_varint(content, in);
   put_bytes(content, last_key);
   const auto key = as_bytes(position_key);
-  to.put(store_.about_.databases.size(), key, seal_record(progress_kind, key, content));
+  to.put(store_.about_.databases.size(), key, checksummed_record(progress_kind, key, content));
 }
 
 /// Continues with the copy of an interrupted conversion to `format`, from its saved position.

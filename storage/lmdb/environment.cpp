@@ -401,7 +401,7 @@ void environment::give_up(error why) {
 /// The mark keeps the checksum of the first format (BLAKE2b, not XXH3 as other records), so
 /// that every release can read it.
 constexpr std::size_t mark_checksum_bytes = 16;
-static bytes seal_mark(bytes_view content) {
+static bytes checksummed_mark(bytes_view content) {
   const auto sum =
       hash(digest_kind::record,
            {as_bytes(mark_kind.store), as_bytes(mark_kind.name), as_bytes(mark_key), content});
@@ -415,7 +415,7 @@ bytes store_mark(std::string_view store, std::uint32_t format, const digest& cha
   put_integer(content, format);
   put_bytes(content, chain.raw);
   put_bytes(content, as_bytes(store));
-  return seal_mark(content);
+  return checksummed_mark(content);
 }
 
 std::uint32_t format_in(bytes_view mark) {
@@ -454,7 +454,7 @@ std::optional<bytes> environment::convert_key(database in, bytes_view key, std::
 void environment::check_mark(bytes_view value) {
   field_reader in{value};
   in.take(mark_checksum_bytes);
-  if (!starts_with(value, seal_mark(in.rest)))
+  if (!starts_with(value, checksummed_mark(in.rest)))
     fail(errc::damaged, where() + ": the record that names its format and chain is damaged");
   const auto written = in.integer<std::uint32_t>();
   digest chain;

@@ -31,7 +31,7 @@ bytes journal_page(const record_kind& kind, std::size_t number, std::uint64_t ge
   for (std::size_t i = 0; i < page_sectors; ++i) {
     auto sector = height_key(generation);
     put_bytes(sector, in.take(sector_content_bytes));
-    put_sealed(page, kind, height_key(number * page_sectors + i), sector);
+    put_checksummed(page, kind, height_key(number * page_sectors + i), sector);
   }
   return page;
 }

@@ -97,7 +97,7 @@ result<void> journaled::commit(const change_function& also) {
     // file for damage from then on.
     if (generation == 1) file_.create();
     const auto key = as_bytes(generation_key);
-    tx.put(generations, key, seal_record(generation_kind, key, height_key(generation)));
+    tx.put(generations, key, checksummed_record(generation_kind, key, height_key(generation)));
   }));
   const std::lock_guard lock(mutex_);
   newest_->clear();

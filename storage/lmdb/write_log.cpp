@@ -72,7 +72,7 @@ void write_log::append(std::uint64_t transaction_id, const std::vector<std::stri
     put_bytes(content, key);
   }
   put_integer(entry, std::uint64_t{checksum_bytes + content.size()});
-  put_sealed(entry, log_entry_kind, {}, content);
+  put_checksummed(entry, log_entry_kind, {}, content);
   // A full disk must not fail the node's write here. We remove the partial entry with all
   // others; the backup then misses this transaction, and fails.
   if (::write(file_.get(), entry.data(), entry.size()) != std::ssize(entry))

@@ -414,7 +414,7 @@ void keyspace_writer::store_runs() {
     for (const auto number : {each.entries, each.level, each.target})
       put_varint(content, number);
   }
-  writing_.put(space_.pages, key, seal_record(list_kind, key, content));
+  writing_.put(space_.pages, key, checksummed_record(list_kind, key, content));
 }
 
 } // namespace tallymesh::storage::runs

@@ -142,7 +142,7 @@ void append_to_run(write_transaction& tx, database in, std::uint64_t run,
     put_bytes(page, {entries[first].key.data(), offset});
     const auto key = page_key(run, entries[end - 1].key);
     value.clear();
-    put_sealed(value, page_kind, key, page);
+    put_checksummed(value, page_kind, key, page);
     tx.put(in, key, value);
   }
 }

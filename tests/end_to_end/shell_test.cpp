@@ -213,9 +213,9 @@ void change_records(const fs::path& ledger, const char* database_name,
     // In `blocks`, the last byte of a key selects the part, and is not in the checksum.
     const bool has_part = database_name == std::string_view("blocks");
     if ((has_part && key_bytes.back() != 2) || !change(content)) continue;
-    auto sealed = storage::seal_record(
+    auto record = storage::checksummed_record(
         kind, bytes_view(key_bytes).first(key_bytes.size() - has_part), content);
-    MDB_val now{sealed.size(), sealed.data()};
+    MDB_val now{record.size(), record.data()};
     MDB_val where{key_bytes.size(), const_cast<std::uint8_t*>(key_bytes.data())};
     BOOST_REQUIRE(mdb_cursor_put(at, &where, &now, MDB_CURRENT) == 0);
     changed = true;
