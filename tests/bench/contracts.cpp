@@ -95,8 +95,8 @@ void measure(const char* label, const contract_executor::machine& rules, std::ui
     stored.apply(block.content.height, outcome.result.changes, outcome.indexes);
     if (block.content.height > blocks_ahead) newer.stored(block.content.height - blocks_ahead);
   }
-  const auto each_us = [&](clock::duration x) {
-    return std::chrono::duration<double, std::micro>(x).count() / count;
+  const auto each_us = [&](clock::duration elapsed) {
+    return std::chrono::duration<double, std::micro>(elapsed).count() / count;
   };
   std::printf("%-14s %zu changes, %zu index entries: execute %.2f us, encode %.2f us a row\n",
               label, changes, entries, each_us(executing), each_us(encoding));

@@ -43,11 +43,11 @@ struct node {
   flow seen;
   caf::actor sink, links;
 
-  static caf::actor_system_config& configured(caf::actor_system_config& x) {
-    x.load<caf::io::middleman>();
-    x.set("scheduler.policy", caf::atom("sharing"))
+  static caf::actor_system_config& configured(caf::actor_system_config& system_config) {
+    system_config.load<caf::io::middleman>();
+    system_config.set("scheduler.policy", caf::atom("sharing"))
         .set("scheduler.max-threads", std::size_t{2});
-    return x;
+    return system_config;
   }
   explicit node(peer_link::link_settings settings)
       : system(configured(config)), sink(system.spawn(counter, &seen)),

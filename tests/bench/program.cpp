@@ -50,8 +50,9 @@ double each_us(std::uint32_t count, F&& work) {
   std::exit(1);
 }
 
-void must(const result<void, refusal>& x) {
-  if (!x) give_up(std::string(to_string(x.error().why)) + " " + x.error().detail);
+void must(const result<void, refusal>& attempt) {
+  if (!attempt)
+    give_up(std::string(to_string(attempt.error().why)) + " " + attempt.error().detail);
 }
 
 /// Calls a function that returns its argument, in a Lua state without limits.

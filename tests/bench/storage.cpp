@@ -32,14 +32,14 @@ double processor_seconds() {
 }
 
 template <class T>
-T must(result<T> x) {
-  if (x) return std::move(*x);
-  std::fprintf(stderr, "bench_storage: %s\n", x.error().context.c_str());
+T must(result<T> attempt) {
+  if (attempt) return std::move(*attempt);
+  std::fprintf(stderr, "bench_storage: %s\n", attempt.error().context.c_str());
   std::exit(1);
 }
-void must(const result<void>& x) {
-  if (x) return;
-  std::fprintf(stderr, "bench_storage: %s\n", x.error().context.c_str());
+void must(const result<void>& attempt) {
+  if (attempt) return;
+  std::fprintf(stderr, "bench_storage: %s\n", attempt.error().context.c_str());
   std::exit(1);
 }
 

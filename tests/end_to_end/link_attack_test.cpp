@@ -86,13 +86,14 @@ struct attacked_pair {
     traffic.join();
   }
   static bool take_frame(node& receiver, node_index sender) {
-    const auto is_attacker_frame = [=](const delivered::frame& x) {
-      return x.sender == sender && x.size == 3000;
+    const auto is_attacker_frame = [=](const delivered::frame& received_frame) {
+      return received_frame.sender == sender && received_frame.size == 3000;
     };
-    return receiver.seen->wait([&](auto& x) {
-      const auto i = std::find_if(x.frames.begin(), x.frames.end(), is_attacker_frame);
-      if (i == x.frames.end()) return false;
-      x.frames.erase(i);
+    return receiver.seen->wait([&](auto& deliveries) {
+      const auto i =
+          std::find_if(deliveries.frames.begin(), deliveries.frames.end(), is_attacker_frame);
+      if (i == deliveries.frames.end()) return false;
+      deliveries.frames.erase(i);
       return true;
     });
   }

@@ -191,10 +191,10 @@ private:
 /// Keeps the last hundred connections open. The node must close them.
 class left_open {
 public:
-  void add(tcp_client x) {
+  void add(tcp_client client_socket) {
     const std::lock_guard guard(lock_);
     if (open_.size() == 100) open_.pop_front();
-    open_.push_back(std::move(x));
+    open_.push_back(std::move(client_socket));
   }
   bool all_end() {
     return std::ranges::all_of(open_, [](auto& x) { return x.closed_by_other_side(); });

@@ -48,9 +48,9 @@ simulated_summary run_seeds(const script& script, std::uint64_t seeds) {
   return run_simulated(script, campaign);
 }
 
-std::size_t acts(const script& x) {
+std::size_t acts(const script& fault_script) {
   std::size_t count = 0;
-  for (const auto& each : x.statements)
+  for (const auto& each : fault_script.statements)
     count += each.type <= statement::kind::every;
   return count;
 }

@@ -118,13 +118,13 @@ BOOST_AUTO_TEST_CASE(a_failing_script_is_reduced_to_the_necessary_statements) {
                    "at 5s start n1\nat 9s heal\nwithin 9s after heal converged\n",
                    "x");
   BOOST_REQUIRE(whole.has_value());
-  const auto needs = [](const script& x, const char* text) {
-    for (const auto& each : x.statements)
+  const auto needs = [](const script& fault_script, const char* text) {
+    for (const auto& each : fault_script.statements)
       if (each.text == text) return true;
     return false;
   };
-  const auto left = reduce(*whole, [&](const script& x) {
-    return needs(x, "at 2s kill n2") && needs(x, "at 5s start n1");
+  const auto left = reduce(*whole, [&](const script& fault_script) {
+    return needs(fault_script, "at 2s kill n2") && needs(fault_script, "at 5s start n1");
   });
   BOOST_REQUIRE(left.statements.size() == 3u);
   BOOST_TEST(left.statements[0].text == "at 2s kill n2");

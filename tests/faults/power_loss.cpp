@@ -269,32 +269,35 @@ disk_replay::names disk_replay::found_names(const std::string& store, keep reten
 }
 
 std::vector<const disk_replay::piece*>
-disk_replay::found_pieces(const file& x, keep retention, simulation::random_source& chance) {
+disk_replay::found_pieces(const file& file_state, keep retention,
+                          simulation::random_source& chance) {
   // Keeping 10, 50 or 90 % of the writes finds different errors.
   static const std::vector<std::uint64_t> shares{100, 500, 900};
   const auto share = chance.pick(shares);
   std::vector<const piece*> found;
-  for (const auto& each : x.pending)
+  for (const auto& each : file_state.pending)
     if (retention == keep::all || (retention == keep::some && chance.chance(share)))
       found.push_back(&each);
   return found;
 }
 
-std::uint64_t disk_replay::found_size(const file& x, keep retention,
+std::uint64_t disk_replay::found_size(const file& file_state, keep retention,
                                       simulation::random_source& chance) {
   return retention == keep::all || (retention == keep::some && chance.chance(500))
-             ? x.size_asked
-             : x.size;
+             ? file_state.size_asked
+             : file_state.size;
 }
 
-result<void> disk_replay::write_file(const fs::path& path, const file& x, keep retention,
-                                     simulation::random_source& chance) {
+result<void> disk_replay::write_file(const fs::path& path, const file& file_state,
+                                     keep retention, simulation::random_source& chance) {
   std::error_code ignored;
   fs::create_directories(path.parent_path(), ignored);
   const open_file out(path);
-  if (!out || !out.resize(0) || !out.write(0, x.synced)) return failed_to("written", path);
-  auto size = std::max<std::uint64_t>(x.synced.size(), found_size(x, retention, chance));
-  for (const auto* each : found_pieces(x, retention, chance)) {
+  if (!out || !out.resize(0) || !out.write(0, file_state.synced))
+    return failed_to("written", path);
+  auto size = std::max<std::uint64_t>(file_state.synced.size(),
+                                      found_size(file_state, retention, chance));
+  for (const auto* each : found_pieces(file_state, retention, chance)) {
     if (!out.write(each->first, each->second)) return failed_to("written", path);
     size = std::max<std::uint64_t>(size, static_cast<std::uint64_t>(each->first)
                                              + each->second.size());

@@ -74,11 +74,11 @@ private:
   /// The files of a store by their names after a power loss.
   names found_names(const std::string& store, keep retention,
                     simulation::random_source& chance) const;
-  static std::vector<const piece*> found_pieces(const file& x, keep retention,
+  static std::vector<const piece*> found_pieces(const file& file_state, keep retention,
                                                 simulation::random_source& chance);
-  static std::uint64_t found_size(const file& x, keep retention,
+  static std::uint64_t found_size(const file& file_state, keep retention,
                                   simulation::random_source& chance);
-  static result<void> write_file(const std::filesystem::path& path, const file& x,
+  static result<void> write_file(const std::filesystem::path& path, const file& file_state,
                                  keep retention, simulation::random_source& chance);
 
   const std::vector<disk_record>& log_;

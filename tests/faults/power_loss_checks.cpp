@@ -18,15 +18,15 @@ namespace {
 constexpr auto never_us = std::numeric_limits<std::int64_t>::max();
 
 /// The signed vote or proposal in a record of the node itself.
-std::optional<signed_item> signed_item_in(const vote_record& x) {
-  if (const auto* own = std::get_if<vote>(&x)) return *own;
-  if (const auto* own = std::get_if<own_proposal>(&x)) return own->block->as_item();
+std::optional<signed_item> signed_item_in(const vote_record& stored_record) {
+  if (const auto* own = std::get_if<vote>(&stored_record)) return *own;
+  if (const auto* own = std::get_if<own_proposal>(&stored_record)) return own->block->as_item();
   return std::nullopt;
 }
 
-block_ptr block_in(const vote_record& x) {
-  if (const auto* own = std::get_if<own_proposal>(&x)) return own->block;
-  if (const auto* kept = std::get_if<kept_block>(&x)) return kept->block;
+block_ptr block_in(const vote_record& stored_record) {
+  if (const auto* own = std::get_if<own_proposal>(&stored_record)) return own->block;
+  if (const auto* kept = std::get_if<kept_block>(&stored_record)) return kept->block;
   return nullptr;
 }
 

@@ -29,8 +29,9 @@ constexpr const char* load_script = "name \"load\"\n"
                                     "at 3s heal\n"
                                     "within 60s after heal converged\n";
 
-std::int64_t microseconds(clock::time_point x) {
-  return std::chrono::duration_cast<std::chrono::microseconds>(x.time_since_epoch()).count();
+std::int64_t microseconds(clock::time_point instant) {
+  return std::chrono::duration_cast<std::chrono::microseconds>(instant.time_since_epoch())
+      .count();
 }
 
 /// Stores and erases a row. Submits each operation until it is final.

@@ -38,8 +38,8 @@ std::filesystem::path memory_folder() {
                                                    : std::filesystem::temp_directory_path();
 }
 
-bool is(const disk_record& x, recorded kind) {
-  return x.head.kind == static_cast<std::uint32_t>(kind);
+bool is(const disk_record& disk_call, recorded kind) {
+  return disk_call.head.kind == static_cast<std::uint32_t>(kind);
 }
 
 /// All tests share one recording, because it takes long.
@@ -58,8 +58,9 @@ shared_recording& shared() {
   for (const auto& log : all.recorded.recording.logs)
     for (const auto* store : {"ledger/data.mdb", "batches/data.mdb"})
       BOOST_REQUIRE(std::count_if(log.begin(), log.end(),
-                                  [&](const disk_record& x) {
-                                    return is(x, recorded::rename) && x.content == store;
+                                  [&](const disk_record& disk_call) {
+                                    return is(disk_call, recorded::rename)
+                                           && disk_call.content == store;
                                   })
                     >= 2); // when it was created, and when a row was erased
   return all;
@@ -115,8 +116,8 @@ power_recording without(F&& left_out) {
   altered.order = merged(altered.logs);
   return altered;
 }
-bool is_of_file(const disk_record& x, std::string_view name) {
-  return std::string_view(x.head.name).ends_with(name);
+bool is_of_file(const disk_record& disk_call, std::string_view name) {
+  return std::string_view(disk_call.head.name).ends_with(name);
 }
 
 std::uint64_t executed_height(const client::http_target& gateway) {
@@ -172,8 +173,8 @@ BOOST_AUTO_TEST_CASE(answering_before_storing_is_detected) {
   for (auto& each : kind.logs[0])
     each.head.at_us += late_us;
   kind.order = merged(kind.logs);
-  const auto found = examine_altered(kind, [](const auto& x) {
-    return !x.lost_operations.empty() && !x.contradictions.empty();
+  const auto found = examine_altered(kind, [](const auto& found_so_far) {
+    return !found_so_far.lost_operations.empty() && !found_so_far.contradictions.empty();
   });
   BOOST_TEST(!found.lost_operations.empty());
   BOOST_TEST(!found.contradictions.empty());
@@ -181,12 +182,13 @@ BOOST_AUTO_TEST_CASE(answering_before_storing_is_detected) {
 }
 
 BOOST_AUTO_TEST_CASE(missing_syncs_are_detected) {
-  auto kind = without([](const disk_record& x) { return is(x, recorded::sync); });
+  auto kind =
+      without([](const disk_record& disk_call) { return is(disk_call, recorded::sync); });
   for (auto& log : kind.logs)
     for (auto& each : log)
       if (each.head.at_us > kind.acknowledged.front().at_us) each.head.is_synced = 0;
-  const auto found = examine_altered(kind, [](const auto& x) {
-    return !x.lost_operations.empty() && !x.contradictions.empty();
+  const auto found = examine_altered(kind, [](const auto& found_so_far) {
+    return !found_so_far.lost_operations.empty() && !found_so_far.contradictions.empty();
   });
   BOOST_TEST(!found.lost_operations.empty());
   BOOST_TEST(!found.contradictions.empty());
@@ -194,19 +196,20 @@ BOOST_AUTO_TEST_CASE(missing_syncs_are_detected) {
 
 // The meta page of a commit is on the disk, but the pages that it refers to may be missing.
 BOOST_AUTO_TEST_CASE(a_commit_that_is_valid_before_its_pages_are_synced_is_detected) {
-  const auto found =
-      examine_altered(without([](const disk_record& x) {
-                        return is(x, recorded::sync) && is_of_file(x, "data.mdb");
-                      }),
-                      [](const auto& x) { return !x.damaged_stores.empty(); });
+  const auto found = examine_altered(without([](const disk_record& disk_call) {
+                                       return is(disk_call, recorded::sync)
+                                              && is_of_file(disk_call, "data.mdb");
+                                     }),
+                                     [](const auto& x) { return !x.damaged_stores.empty(); });
   BOOST_TEST(!found.damaged_stores.empty());
 }
 
 BOOST_AUTO_TEST_CASE(a_vote_that_is_sent_before_the_journal_is_synced_is_detected) {
   const auto begun_us = shared().recorded.recording.acknowledged.front().at_us;
-  const auto found = examine_altered(without([&](const disk_record& x) {
-                                       return is(x, recorded::sync) && is_of_file(x, "journal")
-                                              && x.head.at_us > begun_us;
+  const auto found = examine_altered(without([&](const disk_record& disk_call) {
+                                       return is(disk_call, recorded::sync)
+                                              && is_of_file(disk_call, "journal")
+                                              && disk_call.head.at_us > begun_us;
                                      }),
                                      [](const auto& x) { return !x.contradictions.empty(); });
   BOOST_TEST(!found.contradictions.empty());
@@ -238,19 +241,19 @@ BOOST_AUTO_TEST_CASE(a_new_store_is_certain_when_its_directory_is_synced) {
 }
 
 BOOST_AUTO_TEST_CASE(a_rename_before_the_new_file_is_synced_is_detected) {
-  const auto found =
-      examine_altered(without([](const disk_record& x) {
-                        return is(x, recorded::sync) && is_of_file(x, "rebuilt/data.mdb");
-                      }),
-                      [](const auto& x) { return !x.damaged_stores.empty(); });
+  const auto found = examine_altered(without([](const disk_record& disk_call) {
+                                       return is(disk_call, recorded::sync)
+                                              && is_of_file(disk_call, "rebuilt/data.mdb");
+                                     }),
+                                     [](const auto& x) { return !x.damaged_stores.empty(); });
   BOOST_TEST(!found.damaged_stores.empty());
 }
 
 BOOST_AUTO_TEST_CASE(signing_an_erasure_before_the_rename_is_synced_is_detected) {
-  const auto found = examine_altered(without([](const disk_record& x) {
-                                       return is(x, recorded::sync)
-                                              && !is_of_file(x, "data.mdb")
-                                              && !is_of_file(x, "journal");
+  const auto found = examine_altered(without([](const disk_record& disk_call) {
+                                       return is(disk_call, recorded::sync)
+                                              && !is_of_file(disk_call, "data.mdb")
+                                              && !is_of_file(disk_call, "journal");
                                      }),
                                      [](const auto& x) { return !x.kept_payloads.empty(); });
   BOOST_TEST(!found.kept_payloads.empty());

@@ -21,9 +21,9 @@ vm_limits few() {
   return limits;
 }
 
-void check_ended(const run_outcome& x) {
-  if (!known(x.why) || x.detail.size() > limits::max_name_bytes || !is_utf8(x.detail)
-      || !is_utf8(x.text))
+void check_ended(const run_outcome& ending) {
+  if (!known(ending.why) || ending.detail.size() > limits::max_name_bytes
+      || !is_utf8(ending.detail) || !is_utf8(ending.text))
     std::abort();
 }
 

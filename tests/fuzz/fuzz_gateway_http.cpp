@@ -17,14 +17,17 @@ struct outcome {
   bool operator==(const outcome&) const = default;
 };
 
-void check_browser_headers(const request& x) {
-  const std::string secret(console::cookie_value(x.cookie, "session"));
+void check_browser_headers(const request& http_request) {
+  const std::string secret(console::cookie_value(http_request.cookie, "session"));
   TALLYMESH_INVARIANT(secret.find(';') == secret.npos);
-  TALLYMESH_INVARIANT(secret.empty() || x.cookie.find("session=" + secret) != x.cookie.npos);
-  if (console::is_known_host(x.host, {"hq.example", "fd00::1"}))
-    TALLYMESH_INVARIANT(x.host.find_first_of("/@ ,") == x.host.npos);
-  if (console::sender_of(x) == console::sender::this_origin)
-    TALLYMESH_INVARIANT(x.fetch_site == "same-origin" || x.origin.ends_with("://" + x.host));
+  TALLYMESH_INVARIANT(secret.empty()
+                      || http_request.cookie.find("session=" + secret)
+                             != http_request.cookie.npos);
+  if (console::is_known_host(http_request.host, {"hq.example", "fd00::1"}))
+    TALLYMESH_INVARIANT(http_request.host.find_first_of("/@ ,") == http_request.host.npos);
+  if (console::sender_of(http_request) == console::sender::this_origin)
+    TALLYMESH_INVARIANT(http_request.fetch_site == "same-origin"
+                        || http_request.origin.ends_with("://" + http_request.host));
 }
 
 outcome read(std::string_view text, std::size_t piece) {

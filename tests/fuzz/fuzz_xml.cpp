@@ -10,25 +10,26 @@ namespace {
 
 constexpr xml_limits limits{.bytes = 8192, .depth = 8, .nodes = 64};
 
-void write(xml_out& out, const xml_element& x) {
+void write(xml_out& out, const xml_element& element) {
   // This namespace always has the prefix xml.
-  if (x.space == "http://www.w3.org/XML/1998/namespace")
-    out.open("xml:" + x.name);
+  if (element.space == "http://www.w3.org/XML/1998/namespace")
+    out.open("xml:" + element.name);
   else
-    out.open(x.name).attribute("xmlns", x.space);
-  for (const auto& each : x.attributes)
+    out.open(element.name).attribute("xmlns", element.space);
+  for (const auto& each : element.attributes)
     if (each.space.empty()) out.attribute(each.name, each.value);
-  out.text(x.text);
-  for (const auto& each : x.children)
+  out.text(element.text);
+  for (const auto& each : element.children)
     write(out, each);
   out.close();
 }
 
 /// Returns the number of elements and attributes.
-std::size_t check(const xml_element& x, std::size_t depth) {
-  TALLYMESH_INVARIANT(depth <= limits.depth && tallymesh::is_utf8(x.text) && !x.name.empty());
-  std::size_t nodes = 1 + x.attributes.size();
-  for (const auto& each : x.children)
+std::size_t check(const xml_element& element, std::size_t depth) {
+  TALLYMESH_INVARIANT(depth <= limits.depth && tallymesh::is_utf8(element.text)
+                      && !element.name.empty());
+  std::size_t nodes = 1 + element.attributes.size();
+  for (const auto& each : element.children)
     nodes += check(each, depth + 1);
   return nodes;
 }

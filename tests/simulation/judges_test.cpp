@@ -51,33 +51,34 @@ struct judged {
     return x;
   }
 
-  judged& stores(const vote& x) {
-    disk.commit(std::vector<consensus::record>{x});
-    it.committed(0, {x}, disk);
+  judged& stores(const vote& own_vote) {
+    disk.commit(std::vector<consensus::record>{own_vote});
+    it.committed(0, {own_vote}, disk);
     return *this;
   }
-  judged& stores(const batch_ptr& x) {
-    disk.commit(std::vector{x});
-    it.committed(0, {x});
+  judged& stores(const batch_ptr& stored_batch) {
+    disk.commit(std::vector{stored_batch});
+    it.committed(0, {stored_batch});
     return *this;
   }
-  judged& is_shown(wire_message x) {
-    it.received(make_packet(std::move(x)));
+  judged& is_shown(wire_message shown_message) {
+    it.received(make_packet(std::move(shown_message)));
     return *this;
   }
-  judged& sends(wire_message x) {
-    it.sent(0, make_packet(std::move(x)), disk);
+  judged& sends(wire_message sent_message) {
+    it.sent(0, make_packet(std::move(sent_message)), disk);
     return *this;
   }
   /// Its mempool receives this at `ms` and does nothing.
-  judged& keeps_to_itself(std::int64_t ms, node_index node, wire_message x) {
+  judged& keeps_to_itself(std::int64_t ms, node_index node, wire_message received_message) {
     it.set_time(ms);
-    it.note_event(0, mempool::received{node, std::move(x), domain.epoch}, disk);
+    it.note_event(0, mempool::received{node, std::move(received_message), domain.epoch}, disk);
     it.resolved(0, std::vector<mempool::effect>{});
     return *this;
   }
-  judged& votes_for(const block_ptr& x) {
-    return sends(keys_of(0).make(item_kind::notarize, x->content.view, x->id));
+  judged& votes_for(const block_ptr& proposed_block) {
+    return sends(
+        keys_of(0).make(item_kind::notarize, proposed_block->content.view, proposed_block->id));
   }
   /// The first violation.
   std::string broken() const { return it.failed() ? it.found().front().rule : ""; }

@@ -10,9 +10,10 @@ using namespace tallymesh::simulation;
 
 namespace {
 
-std::string describe(const outcome& x) {
-  std::string text = std::to_string(x.nodes) + " nodes, seed " + std::to_string(x.seed);
-  for (const auto& each : x.violations)
+std::string describe(const outcome& run_result) {
+  std::string text =
+      std::to_string(run_result.nodes) + " nodes, seed " + std::to_string(run_result.seed);
+  for (const auto& each : run_result.violations)
     text += ": at " + std::to_string(each.at_ms) + " ms, n" + std::to_string(each.node) + ", ["
             + each.rule + "] " + each.text;
   return text;
@@ -150,8 +151,8 @@ BOOST_AUTO_TEST_CASE(a_recovery_at_any_moment_causes_no_violation) {
 // All runs of a seed are equal up to the crash, so the loop leaves out no commit.
 BOOST_AUTO_TEST_CASE(
     all_nodes_can_crash_at_every_commit_from_the_sealing_to_their_first_votes) {
-  const auto has = [](const outcome& x, situation kind) {
-    return x.situations[static_cast<std::size_t>(kind)] > 0;
+  const auto has = [](const outcome& run_result, situation kind) {
+    return run_result.situations[static_cast<std::size_t>(kind)] > 0;
   };
   constexpr std::int64_t max_commits = 400;
   options options{

@@ -106,9 +106,9 @@ void report(const rule_set& rules, bool check_order, std::uint64_t seeds,
             << " seeds" << (check_order ? "" : " with the order unchecked") << ")" << std::endl;
 }
 
-bool holds(const caught& x) {
-  const auto now = go(x.where);
-  return now && now->check == x.check && is_conclusive(x.where);
+bool holds(const caught& detection) {
+  const auto now = go(detection.where);
+  return now && now->check == detection.check && is_conclusive(detection.where);
 }
 
 /// Prints the list again. Only lines that no longer hold are searched again.

@@ -328,9 +328,9 @@ outcome run_script(const faults::script& script, options chosen) {
 
 std::span<const named_rule> all_rules() { return rules; }
 
-std::string_view to_string(rule x) {
+std::string_view to_string(rule rule_id) {
   for (const auto& each : rules)
-    if (each.id == x) return each.name;
+    if (each.id == rule_id) return each.name;
   return "none";
 }
 
@@ -341,16 +341,16 @@ std::optional<rule> rule_named(std::string_view name) {
   return std::nullopt;
 }
 
-std::vector<rule> rules_of(const rule_set& x) {
+std::vector<rule> rules_of(const rule_set& rule_ids) {
   std::vector<rule> found;
   for (const auto& each : rules)
-    if (x.contains(each.id)) found.push_back(each.id);
+    if (rule_ids.contains(each.id)) found.push_back(each.id);
   return found;
 }
 
-std::vector<rule_set> fewer_than(const rule_set& x) {
+std::vector<rule_set> fewer_than(const rule_set& rule_ids) {
   std::vector<rule_set> sets{rule::none};
-  const auto broken = rules_of(x);
+  const auto broken = rules_of(rule_ids);
   for (std::size_t kept = 0; kept < broken.size() && broken.size() > 1; ++kept) {
     auto& rest = sets.emplace_back();
     for (std::size_t i = 0; i < broken.size(); ++i)
@@ -359,9 +359,9 @@ std::vector<rule_set> fewer_than(const rule_set& x) {
   return sets;
 }
 
-std::string to_string(const rule_set& x) {
+std::string to_string(const rule_set& rule_ids) {
   std::string names;
-  for (const auto each : rules_of(x))
+  for (const auto each : rules_of(rule_ids))
     (names += names.empty() ? "" : "+") += to_string(each);
   return names.empty() ? "none" : names;
 }
@@ -397,16 +397,17 @@ std::optional<catch_of> go(const hunt& hunt) {
   return catch_of{note->seed, note->check, note->text};
 }
 
-std::string line_of(const caught& x) {
+std::string line_of(const caught& detection) {
   std::ostringstream out;
-  out << std::left << std::setw(34) << to_string(x.where.without) << ' ';
-  if (x.where.script.empty())
-    out << std::right << std::setw(2) << x.where.nodes << ' ' << std::setw(6);
+  out << std::left << std::setw(34) << to_string(detection.where.without) << ' ';
+  if (detection.where.script.empty())
+    out << std::right << std::setw(2) << detection.where.nodes << ' ' << std::setw(6);
   else
-    out << "script " << x.where.script << ' ';
-  out << x.where.first_seed << ' ';
-  if (x.where.strategies != strategy::all) out << strategy::names_of(x.where.strategies) << ' ';
-  out << (x.where.check_order ? "order " : "effect") << ' ' << x.check;
+    out << "script " << detection.where.script << ' ';
+  out << detection.where.first_seed << ' ';
+  if (detection.where.strategies != strategy::all)
+    out << strategy::names_of(detection.where.strategies) << ' ';
+  out << (detection.where.check_order ? "order " : "effect") << ' ' << detection.check;
   return out.str();
 }
 

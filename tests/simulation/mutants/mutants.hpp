@@ -15,15 +15,15 @@ struct named_rule {
   std::string_view name;
 };
 std::span<const named_rule> all_rules();
-std::string_view to_string(rule x);
+std::string_view to_string(rule rule_id);
 std::optional<rule> rule_named(std::string_view name);
 /// With `+` between the names; `none` if there are none.
-std::string to_string(const rule_set& x);
+std::string to_string(const rule_set& rule_ids);
 std::optional<rule_set> rules_named(std::string_view names);
-std::vector<rule> rules_of(const rule_set& x);
-/// With these removed instead of `x`, the same seed must pass: none, or for several, all but
-/// one.
-std::vector<rule_set> fewer_than(const rule_set& x);
+std::vector<rule> rules_of(const rule_set& rule_ids);
+/// With these removed instead of `rule_ids`, the same seed must pass: none, or for several, all
+/// but one.
+std::vector<rule_set> fewer_than(const rule_set& rule_ids);
 
 /// Which seeds to try, with which options.
 struct hunt {
@@ -53,7 +53,7 @@ struct caught {
   hunt where; ///< of one seed
   std::string check;
 };
-std::string line_of(const caught& x);
+std::string line_of(const caught& detection);
 
 /// A line `! rule unit test`: a test of unit_mutants shows it, and no seed.
 struct shown_by_test {

@@ -233,23 +233,27 @@ constexpr std::size_t rule_count = static_cast<std::size_t>(rule::s41_proof) + 1
 class rule_set {
 public:
   constexpr rule_set() = default;
-  constexpr rule_set(rule x) { add(x); }
+  constexpr rule_set(rule rule_id) { add(rule_id); }
 
-  constexpr void add(rule x) {
-    if (x != rule::none) words_[place(x) / 64] |= bit(x);
+  constexpr void add(rule rule_id) {
+    if (rule_id != rule::none) words_[place(rule_id) / 64] |= bit(rule_id);
   }
-  constexpr bool contains(rule x) const { return (words_[place(x) / 64] & bit(x)) != 0; }
+  constexpr bool contains(rule rule_id) const {
+    return (words_[place(rule_id) / 64] & bit(rule_id)) != 0;
+  }
   bool operator==(const rule_set&) const = default;
 
 private:
-  static constexpr std::size_t place(rule x) { return static_cast<std::size_t>(x); }
-  static constexpr std::uint64_t bit(rule x) { return std::uint64_t{1} << place(x) % 64; }
+  static constexpr std::size_t place(rule rule_id) { return static_cast<std::size_t>(rule_id); }
+  static constexpr std::uint64_t bit(rule rule_id) {
+    return std::uint64_t{1} << place(rule_id) % 64;
+  }
   std::array<std::uint64_t, (rule_count + 63) / 64> words_{};
 };
 
 /// For the whole process. Must not change while machines run.
 extern constinit rule_set left_out;
 
-inline bool lacks(rule x) { return left_out.contains(x); }
+inline bool lacks(rule rule_id) { return left_out.contains(rule_id); }
 
 } // namespace tallymesh

@@ -30,8 +30,8 @@ credentials keyed(node_index self) {
     return out;
   };
   return {self, domain, [=](bytes_view message) { return mark(self, message); },
-          [=](node_index signer, bytes_view message, const signature& x) {
-            return mark(signer, message) == x;
+          [=](node_index signer, bytes_view message, const signature& claimed_signature) {
+            return mark(signer, message) == claimed_signature;
           }};
 }
 
@@ -101,10 +101,11 @@ struct subject {
     chosen.nodes = nodes;
     chosen.recovery = recovery;
     chosen.keys = keyed(self);
-    chosen.keys.verify = [this, verify = chosen.keys.verify](
-                             node_index signer, bytes_view message, const signature& x) {
+    chosen.keys.verify = [this,
+                          verify = chosen.keys.verify](node_index signer, bytes_view message,
+                                                       const signature& claimed_signature) {
       ++verified;
-      return verify(signer, message, x);
+      return verify(signer, message, claimed_signature);
     };
     // The vote log returns the records of a view in this order: votes, proposal, block,
     // certificate.
@@ -187,15 +188,16 @@ BOOST_AUTO_TEST_CASE(
   const auto proposed = leader.broadcasts<proposal>();
   BOOST_TEST_REQUIRE(proposed.size() == 1u);
   BOOST_TEST((proposed[0].block->content.cut == std::vector{tip_of(0, 1)}));
-  const auto stored_block = place_of<persist>(leader.last, [](const persist& x) {
-    return std::holds_alternative<own_proposal>(x.records.front());
+  const auto stored_block = place_of<persist>(leader.last, [](const persist& persist_effect) {
+    return std::holds_alternative<own_proposal>(persist_effect.records.front());
   });
-  const auto stored_vote = place_of<persist>(leader.last, [](const persist& x) {
-    return std::holds_alternative<vote>(x.records.back());
+  const auto stored_vote = place_of<persist>(leader.last, [](const persist& persist_effect) {
+    return std::holds_alternative<vote>(persist_effect.records.back());
   });
-  const auto sent_proposal = place_of<broadcast>(leader.last, [](const broadcast& x) {
-    return std::holds_alternative<proposal>(x.message);
-  });
+  const auto sent_proposal =
+      place_of<broadcast>(leader.last, [](const broadcast& broadcast_effect) {
+        return std::holds_alternative<proposal>(broadcast_effect.message);
+      });
   const auto sent_vote = place_of<broadcast>(
       leader.last, [](const broadcast& x) { return std::holds_alternative<vote>(x.message); });
   BOOST_TEST(stored_block < sent_proposal);
@@ -318,13 +320,16 @@ BOOST_AUTO_TEST_CASE(s7_6_a_proposal_that_can_never_be_valid_is_answered_by_null
     node.propose(seal(keyed(first_leader), x));
     return node.voted(item_kind::nullify) && !node.voted(item_kind::notarize);
   };
-  BOOST_TEST(wrong([](block& x) { x.height = 3; }));
-  BOOST_TEST(wrong([](block& x) { x.time_ms = wall_ms + 3'600'000; }));
-  BOOST_TEST(wrong([](block& x) { x.cut[0].seq = 10'000; }));
-  BOOST_TEST(wrong([](block& x) { x.cut = {tip_of(9, 1)}; }));
-  BOOST_TEST(wrong([](block& x) { x.executed.height = 1; })); // its own
+  BOOST_TEST(wrong([](block& proposed_block) { proposed_block.height = 3; }));
   BOOST_TEST(
-      wrong([](block& x) { x.executed.execution.raw[0] ^= 1; })); // another result at height 0
+      wrong([](block& proposed_block) { proposed_block.time_ms = wall_ms + 3'600'000; }));
+  BOOST_TEST(wrong([](block& proposed_block) { proposed_block.cut[0].seq = 10'000; }));
+  BOOST_TEST(wrong([](block& proposed_block) { proposed_block.cut = {tip_of(9, 1)}; }));
+  BOOST_TEST(
+      wrong([](block& proposed_block) { proposed_block.executed.height = 1; })); // its own
+  BOOST_TEST(wrong([](block& proposed_block) {
+    proposed_block.executed.execution.raw[0] ^= 1;
+  })); // another result at height 0
   BOOST_TEST(!wrong([](block&) {}));
 }
 
@@ -1087,8 +1092,8 @@ BOOST_AUTO_TEST_CASE(s15_a_finalization_is_stored_before_the_ancestors_are_execu
                             certified(item_kind::notarize, each->content.view, each->id));
   const auto finalization = certified(item_kind::finalize, 2, second->id);
   node.hear(node.other(), finalization);
-  const auto stored = place_of<persist>(node.last, [&](const persist& x) {
-    const auto* kept = std::get_if<certificate>(&x.records.front());
+  const auto stored = place_of<persist>(node.last, [&](const persist& persist_effect) {
+    const auto* kept = std::get_if<certificate>(&persist_effect.records.front());
     return kept != nullptr && kept->kind == item_kind::finalize;
   });
   BOOST_TEST(stored < place_of<deliver>(
@@ -1227,14 +1232,16 @@ BOOST_AUTO_TEST_CASE(s17_a_range_is_taken_only_if_it_links_to_a_certified_block)
     return node.it->take_snapshot().finalized_height == 2u;
   };
   BOOST_TEST(takes([](auto&, auto&) {}));
-  BOOST_TEST(!takes([](auto& x, auto&) { x.finalization.votes[0].second.raw[0] ^= 1; }));
   BOOST_TEST(!takes(
-      [](auto& x, auto& genesis) { x.blocks[0] = block_after(genesis, 1, {tip_of(2, 1)}); }));
-  BOOST_TEST(!takes([](auto& x, auto&) { x.blocks.pop_back(); }));
-  BOOST_TEST(!takes([](auto& x, auto&) {
-    auto forged = *x.blocks[0];
+      [](auto& range_reply, auto&) { range_reply.finalization.votes[0].second.raw[0] ^= 1; }));
+  BOOST_TEST(!takes([](auto& range_reply, auto& genesis) {
+    range_reply.blocks[0] = block_after(genesis, 1, {tip_of(2, 1)});
+  }));
+  BOOST_TEST(!takes([](auto& range_reply, auto&) { range_reply.blocks.pop_back(); }));
+  BOOST_TEST(!takes([](auto& range_reply, auto&) {
+    auto forged = *range_reply.blocks[0];
     forged.signed_by.raw[0] ^= 1;
-    x.blocks[0] = std::make_shared<const sealed_block>(forged);
+    range_reply.blocks[0] = std::make_shared<const sealed_block>(forged);
   }));
 }
 
@@ -1465,8 +1472,9 @@ evidence two_votes(node_index signer, view_number view) {
           vote_of(signer, item_kind::notarize, view, hash(digest_kind::block, as_bytes("b")))};
 }
 
-void hear_both(subject& node, const evidence& x) {
-  node.hear(x.first.signer, x.first).hear(x.first.signer, x.second);
+void hear_both(subject& node, const evidence& equivocation) {
+  node.hear(equivocation.first.signer, equivocation.first)
+      .hear(equivocation.first.signer, equivocation.second);
 }
 
 /// The block that the leader proposes on `parent` when it has work.
@@ -1788,8 +1796,8 @@ BOOST_AUTO_TEST_CASE(s26_4_a_peer_that_enters_the_epoch_is_greeted_once) {
   node.tell(started{}).tell(peer_up{0});
   const auto greets = [&](std::uint32_t epoch) {
     node.tell(received{0, status{1, 0, 0, false}, epoch});
-    return std::ranges::any_of(node.effects<send>(), [](const send& x) {
-      return x.to == 0 && std::holds_alternative<status>(x.message);
+    return std::ranges::any_of(node.effects<send>(), [](const send& send_effect) {
+      return send_effect.to == 0 && std::holds_alternative<status>(send_effect.message);
     });
   };
   BOOST_TEST(!greets(1));

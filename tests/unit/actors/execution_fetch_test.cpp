@@ -28,10 +28,10 @@ execution make_execution(const std::string& row, std::size_t bytes_of_row = 10) 
   return x;
 }
 
-execution with_rows_erased(execution x) {
-  for (auto& each : x.changes)
+execution with_rows_erased(execution block_execution) {
+  for (auto& each : block_execution.changes)
     erase_rows(each);
-  return x;
+  return block_execution;
 }
 
 /// The answers of a peer. `claim` replaces the number of erased parts that it reports.

@@ -21,9 +21,9 @@ struct worker_state {
   static inline const char* name = "worker";
   int done = 0;
 };
-value_map describe(const worker_state& x) {
+value_map describe(const worker_state& inspected_worker) {
   value_map out;
-  put(out, "done", value(static_cast<std::int64_t>(x.done)));
+  put(out, "done", value(static_cast<std::int64_t>(inspected_worker.done)));
   return out;
 }
 
@@ -55,8 +55,8 @@ struct system_under_test {
     scheduler.run();
     std::int64_t out = -1;
     answer.receive(
-        [&](const described& x) {
-          out = *find(std::get<value_map>(*x), "done")->as<std::int64_t>();
+        [&](const described& description) {
+          out = *find(std::get<value_map>(*description), "done")->as<std::int64_t>();
         },
         [](const caf::error&) {});
     return out;

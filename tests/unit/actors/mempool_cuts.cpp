@@ -77,7 +77,7 @@ BOOST_AUTO_TEST_CASE(a_cut_follows_the_parents_and_never_falls_below_it) {
 }
 
 BOOST_AUTO_TEST_CASE(a_cut_is_limited_in_batches_and_shared_fairly) {
-  subject node(4, 0, [](settings& x) { x.block_batches = 7; });
+  subject node(4, 0, [](settings& config) { config.block_batches = 7; });
   for (node_index lane = 1; lane < 4; ++lane)
     make_available(node, lane_of(lane, 10));
   const auto cut = built(node, empty_cut(4));
@@ -92,7 +92,7 @@ BOOST_AUTO_TEST_CASE(a_cut_is_limited_in_batches_and_shared_fairly) {
 }
 
 BOOST_AUTO_TEST_CASE(lanes_take_turns_when_a_block_cannot_hold_a_batch_of_each) {
-  subject node(4, 0, [](settings& x) { x.block_batches = 1; });
+  subject node(4, 0, [](settings& config) { config.block_batches = 1; });
   for (node_index lane = 1; lane < 4; ++lane)
     make_available(node, lane_of(lane, 5));
   std::set<node_index> chosen;
@@ -107,7 +107,7 @@ BOOST_AUTO_TEST_CASE(lanes_take_turns_when_a_block_cannot_hold_a_batch_of_each) 
 }
 
 BOOST_AUTO_TEST_CASE(a_cut_is_limited_in_bytes) {
-  subject node(4, 0, [](settings& x) { x.block_payload_bytes = 35'000; });
+  subject node(4, 0, [](settings& config) { config.block_payload_bytes = 35'000; });
   for (node_index lane = 1; lane < 3; ++lane)
     make_available(node, lane_of(lane, 5, 1, {}, 0, 10'000));
   const auto cut = built(node, empty_cut(4));
@@ -132,9 +132,9 @@ BOOST_AUTO_TEST_CASE(stored_batches_are_ready_at_once) {
 }
 
 BOOST_AUTO_TEST_CASE(invalid_cuts_are_recognized) {
-  subject node(4, 0, [](settings& x) {
-    x.block_batches = 8;
-    x.block_payload_bytes = 5'000;
+  subject node(4, 0, [](settings& config) {
+    config.block_batches = 8;
+    config.block_payload_bytes = 5'000;
   });
   const auto one = lane_of(1, 8, 1, {}, 0, 1'000);
   for (const auto& each : one)
@@ -164,8 +164,8 @@ BOOST_AUTO_TEST_CASE(invalid_cuts_are_recognized) {
 
 BOOST_AUTO_TEST_CASE(s25_3_a_cut_cannot_extend_the_lane_of_a_retired_node) {
   for (const node_index lane : {3, 4}) {
-    subject node(5, 0, [](settings& x) {
-      x.nodes = validator_set::make(chain_id(), 1, {0, 1, 2, 3}, 5);
+    subject node(5, 0, [](settings& config) {
+      config.nodes = validator_set::make(chain_id(), 1, {0, 1, 2, 3}, 5);
     });
     const auto cut = cut_at(5, {batch_of(lane, 1, {})->tip()});
     const auto effects = node.handle(batches_wanted{block_a, empty_cut(5), cut, false});
@@ -174,7 +174,8 @@ BOOST_AUTO_TEST_CASE(s25_3_a_cut_cannot_extend_the_lane_of_a_retired_node) {
 }
 
 BOOST_AUTO_TEST_CASE(s26_4_a_peer_that_enters_the_epoch_is_sent_the_tips_once) {
-  subject node(4, 0, [](settings& x) { x.nodes.epoch = x.keys.domain.epoch = 2; });
+  subject node(4, 0,
+               [](settings& config) { config.nodes.epoch = config.keys.domain.epoch = 2; });
   const auto greets = [&](std::uint32_t epoch) {
     return !sent<have_message>(node.handle(received{1, have_message{}, epoch})).empty();
   };
@@ -391,7 +392,7 @@ BOOST_AUTO_TEST_CASE(operations_of_all_nodes_become_final_everywhere_and_then_tr
 }
 
 BOOST_AUTO_TEST_CASE(batches_become_available_even_if_many_messages_are_lost) {
-  mesh network(4, [](settings& x) { x.batch_bytes = 2'000; });
+  mesh network(4, [](settings& config) { config.batch_bytes = 2'000; });
   std::uint32_t dice = 1;
   network.is_lost = [&](const mesh::envelope&) {
     dice = dice * 1664525 + 1013904223;
@@ -412,7 +413,7 @@ BOOST_AUTO_TEST_CASE(batches_become_available_even_if_many_messages_are_lost) {
 }
 
 BOOST_AUTO_TEST_CASE(a_disconnected_node_catches_up_with_certified_cuts) {
-  mesh network(4, [](settings& x) { x.peer_lane_window = 8; });
+  mesh network(4, [](settings& config) { config.peer_lane_window = 8; });
   network.is_lost = [](const mesh::envelope& x) { return x.to == 3 || x.from == 3; };
   std::vector<std::vector<lane_tip>> cuts{network.final_cut};
   for (std::uint32_t i = 0; i < 40; ++i) {
@@ -483,7 +484,7 @@ BOOST_AUTO_TEST_CASE(a_forked_lane_stalls_only_itself_and_all_nodes_get_the_evid
 
 BOOST_AUTO_TEST_CASE(the_same_events_give_the_same_effects) {
   const auto run_once = [] {
-    mesh network(4, [](settings& x) { x.batch_bytes = 3'000; });
+    mesh network(4, [](settings& config) { config.batch_bytes = 3'000; });
     std::uint32_t dice = 7;
     network.is_lost = [&](const mesh::envelope&) {
       return ((dice = dice * 1664525 + 1013904223) >> 20) % 5 == 0;

@@ -157,8 +157,8 @@ struct subject {
   std::vector<effect> hear(node_index sender, M message) {
     return handle(received{sender, wire_message(std::move(message))});
   }
-  std::vector<effect> hear_batch(const batch_ptr& x) {
-    return hear(x->content.lane, batch_message{x});
+  std::vector<effect> hear_batch(const batch_ptr& lane_batch) {
+    return hear(lane_batch->content.lane, batch_message{lane_batch});
   }
   /// Advances the clock, rings the alarms that are due, and returns all effects.
   std::vector<effect> wait(std::int64_t duration_ms) {
@@ -177,7 +177,7 @@ struct subject {
     BOOST_TEST_REQUIRE(answers.size() == 1u);
     return answers[0].verdicts;
   }
-  bool has(const batch_ptr& x) const { return disk.contains(x->tip()); }
+  bool has(const batch_ptr& lane_batch) const { return disk.contains(lane_batch->tip()); }
 };
 
 /// n machines. Their messages wait in `wire`.
@@ -296,14 +296,15 @@ struct mesh {
 } // namespace mempool_test
 
 namespace tallymesh {
-inline std::ostream& operator<<(std::ostream& out, const lane_tip& x) {
-  return out << x.lane << '/' << x.seq << '/' << x.batch.short_hex();
+inline std::ostream& operator<<(std::ostream& out, const lane_tip& printed_tip) {
+  return out << printed_tip.lane << '/' << printed_tip.seq << '/'
+             << printed_tip.batch.short_hex();
 }
 namespace mempool {
-inline std::ostream& operator<<(std::ostream& out, admission x) {
+inline std::ostream& operator<<(std::ostream& out, admission verdict) {
   static constexpr const char* names[] = {"accepted",  "known",  "conflict", "overloaded",
                                           "too_large", "erased", "forked",   "retired"};
-  return out << names[static_cast<int>(x)];
+  return out << names[static_cast<int>(verdict)];
 }
 } // namespace mempool
 } // namespace tallymesh

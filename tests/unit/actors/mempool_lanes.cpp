@@ -33,7 +33,7 @@ BOOST_AUTO_TEST_CASE(a_batch_without_its_owners_signature_is_refused) {
 }
 
 BOOST_AUTO_TEST_CASE(a_batch_too_large_for_any_block_is_refused) {
-  subject node(4, 0, [](settings& x) { x.block_payload_bytes = 5'000; });
+  subject node(4, 0, [](settings& config) { config.block_payload_bytes = 5'000; });
   const auto large = batch_of(1, 1, {}, 0, 5'000), small = batch_of(1, 1, {}, 0, 1'000);
   BOOST_TEST(silent(node.hear_batch(large)));
   auto cut = empty_cut(4);
@@ -390,7 +390,7 @@ BOOST_AUTO_TEST_CASE(a_batch_whose_parents_no_peer_has_is_given_up) {
 }
 
 BOOST_AUTO_TEST_CASE(batches_beyond_the_window_are_not_kept) {
-  subject node(4, 0, [](settings& x) { x.peer_lane_window = 10; });
+  subject node(4, 0, [](settings& config) { config.peer_lane_window = 10; });
   const auto lane = lane_of(1, 12);
   BOOST_TEST(silent(node.hear_batch(lane[10])));
   node.hear_batch(lane[9]);
@@ -406,9 +406,9 @@ BOOST_AUTO_TEST_CASE(batches_beyond_the_window_are_not_kept) {
 }
 
 BOOST_AUTO_TEST_CASE(memory_for_waiting_batches_is_limited_and_dropped_ones_are_fetched_again) {
-  subject node(4, 0, [](settings& x) {
-    x.block_payload_bytes = 200'000;
-    x.peer_lane_window = 100;
+  subject node(4, 0, [](settings& config) {
+    config.block_payload_bytes = 200'000;
+    config.peer_lane_window = 100;
   });
   const auto lane = lane_of(1, 100, 1, {}, 0, 10'000);
   for (std::size_t i = 99; i > 0; --i)
@@ -572,8 +572,8 @@ BOOST_AUTO_TEST_CASE(evidence_of_the_last_fork_is_sent_once_the_earlier_ones_are
 
 namespace {
 /// Counts verified signatures in `checks`, which must outlive the machine.
-void count_checks(settings& x, std::size_t& checks) {
-  x.keys.verify = [&checks, verify = x.keys.verify](auto&&... args) {
+void count_checks(settings& config, std::size_t& checks) {
+  config.keys.verify = [&checks, verify = config.keys.verify](auto&&... args) {
     ++checks;
     return verify(args...);
   };
@@ -599,9 +599,9 @@ BOOST_AUTO_TEST_CASE(evidence_of_a_fork_is_accepted_without_the_batches) {
 
 BOOST_AUTO_TEST_CASE(hostile_evidence_of_a_fork_changes_nothing) {
   std::size_t checks = 0;
-  subject node(4, 0, [&](settings& x) {
-    x.peer_lane_window = 10;
-    count_checks(x, checks);
+  subject node(4, 0, [&](settings& config) {
+    config.peer_lane_window = 10;
+    count_checks(config, checks);
   });
   const auto lane = lane_of(1, 3);
   auto cut = empty_cut(4);
@@ -630,19 +630,27 @@ BOOST_AUTO_TEST_CASE(hostile_evidence_of_a_fork_changes_nothing) {
       fork_at(4, 1),
       {signed_by_1(item_kind::notarize, 4, "a"), signed_by_1(item_kind::notarize, 4, "b")},
       {signed_by_1(item_kind::batch, 4, "a"), signed_by_1(item_kind::proposal, 4, "b")},
-      changed([](evidence& x) { x.second = x.first; }),
-      changed([](evidence& x) { x.second = batch_of(1, 6, {}, 2)->as_item(); }),
-      changed([](evidence& x) { x.second = batch_of(2, 4, {}, 2)->as_item(); }),
+      changed([](evidence& equivocation) { equivocation.second = equivocation.first; }),
+      changed([](evidence& equivocation) {
+        equivocation.second = batch_of(1, 6, {}, 2)->as_item();
+      }),
+      changed([](evidence& equivocation) {
+        equivocation.second = batch_of(2, 4, {}, 2)->as_item();
+      }),
   };
   for (const auto& each : not_worth_a_check)
     BOOST_TEST(silent(node.hear(3, fork_evidence{each})));
   BOOST_TEST(checks == 2u);
 
   const evidence badly_signed[] = {
-      changed([](evidence& x) { x.first.signed_by = {}; }),
-      changed([](evidence& x) { x.second.signed_by = {}; }),
-      changed([](evidence& x) { std::swap(x.first.signed_by, x.second.signed_by); }),
-      changed([](evidence& x) { x.first.signer = x.second.signer = 2; }),
+      changed([](evidence& equivocation) { equivocation.first.signed_by = {}; }),
+      changed([](evidence& equivocation) { equivocation.second.signed_by = {}; }),
+      changed([](evidence& equivocation) {
+        std::swap(equivocation.first.signed_by, equivocation.second.signed_by);
+      }),
+      changed([](evidence& equivocation) {
+        equivocation.first.signer = equivocation.second.signer = 2;
+      }),
   };
   for (const auto& each : badly_signed) {
     checks = 0;
@@ -657,9 +665,9 @@ BOOST_AUTO_TEST_CASE(hostile_evidence_of_a_fork_changes_nothing) {
 
 BOOST_AUTO_TEST_CASE(a_peer_that_sends_bad_signatures_is_ignored_for_a_while) {
   std::size_t checks = 0;
-  subject node(4, 0, [&](settings& x) { count_checks(x, checks); });
-  const auto forged = [](const batch_ptr& x) {
-    auto copy = *x;
+  subject node(4, 0, [&](settings& config) { count_checks(config, checks); });
+  const auto forged = [](const batch_ptr& original) {
+    auto copy = *original;
     copy.signed_by = {};
     return std::make_shared<const sealed_batch>(std::move(copy));
   };
@@ -688,7 +696,7 @@ BOOST_AUTO_TEST_CASE(a_peer_that_sends_bad_signatures_is_ignored_for_a_while) {
 
 BOOST_AUTO_TEST_CASE(signatures_are_checked_only_if_the_batch_can_be_used) {
   std::size_t checks = 0;
-  subject node(4, 0, [&](settings& x) { count_checks(x, checks); });
+  subject node(4, 0, [&](settings& config) { count_checks(config, checks); });
   const auto lane = lane_of(1, 3);
   node.hear_batch(lane[0]);
   BOOST_TEST(checks == 1u);
@@ -708,9 +716,9 @@ BOOST_AUTO_TEST_CASE(signatures_are_checked_only_if_the_batch_can_be_used) {
 
 BOOST_AUTO_TEST_CASE(the_signature_of_a_waiting_batch_is_checked_once) {
   std::size_t checks = 0;
-  subject node(4, 0, [&](settings& x) {
-    x.block_payload_bytes = 2000; // bodies beyond twice this size are dropped at once
-    count_checks(x, checks);
+  subject node(4, 0, [&](settings& config) {
+    config.block_payload_bytes = 2000; // bodies beyond twice this size are dropped at once
+    count_checks(config, checks);
   });
   const auto lane = lane_of(1, 10, 1, {}, 0, 400);
   for (int i = 0; i < 100; ++i)
@@ -736,16 +744,16 @@ BOOST_AUTO_TEST_CASE(the_signature_of_a_waiting_batch_is_checked_once) {
 
 BOOST_AUTO_TEST_CASE(a_repeated_answer_causes_no_signature_checks) {
   std::size_t checks = 0;
-  subject node(4, 0, [&](settings& x) { count_checks(x, checks); });
+  subject node(4, 0, [&](settings& config) { count_checks(config, checks); });
   const auto branch = [](std::uint32_t number) {
     auto out = lane_of(1, 5, 1, {}, number);
     out.erase(out.begin()); // so that none of them can be stored
     std::reverse(out.begin(), out.end());
     return out;
   };
-  const auto answer = [&](const std::vector<batch_ptr>& x) {
-    node.hear(1, have_message{{x.front()->tip()}});
-    node.hear(1, fetched_batches{x});
+  const auto answer = [&](const std::vector<batch_ptr>& fetched) {
+    node.hear(1, have_message{{fetched.front()->tip()}});
+    node.hear(1, fetched_batches{fetched});
   };
   const auto first = branch(0);
   for (int i = 0; i < 100; ++i)
@@ -807,9 +815,9 @@ BOOST_AUTO_TEST_CASE(a_forked_lane_causes_no_further_messages) {
 }
 
 BOOST_AUTO_TEST_CASE(a_fork_is_detected_even_if_one_of_its_batches_was_dropped) {
-  subject node(4, 0, [](settings& x) {
-    x.block_payload_bytes = 20'000;
-    x.peer_lane_window = 100;
+  subject node(4, 0, [](settings& config) {
+    config.block_payload_bytes = 20'000;
+    config.peer_lane_window = 100;
   });
   const auto lane = lane_of(1, 20, 1, {}, 0, 10'000), fork = lane_of(1, 20, 1, {}, 1, 10'000);
   for (std::size_t i = 19; i > 0; --i)

@@ -27,7 +27,7 @@ BOOST_AUTO_TEST_CASE(operations_wait_for_the_batch_delay_and_leave_in_one_batch)
 }
 
 BOOST_AUTO_TEST_CASE(without_load_a_batch_waits_only_behind_four_that_are_not_available) {
-  subject node(4, 0, [](settings& x) { x.seals_early = true; });
+  subject node(4, 0, [](settings& config) { config.seals_early = true; });
   lane_tip last;
   for (std::uint32_t i = 0; i < 4; ++i)
     last = broadcasts<batch_message>(node.submit({operation_of(i)})).at(0).batch->tip();
@@ -38,9 +38,9 @@ BOOST_AUTO_TEST_CASE(without_load_a_batch_waits_only_behind_four_that_are_not_av
 }
 
 BOOST_AUTO_TEST_CASE(under_load_a_batch_waits_for_the_one_before_and_briefly_for_its_clients) {
-  subject node(4, 0, [](settings& x) {
-    x.seals_early = settings{}.seals_early;
-    x.batch_delay_ms = settings{}.batch_delay_ms;
+  subject node(4, 0, [](settings& config) {
+    config.seals_early = settings{}.seals_early;
+    config.batch_delay_ms = settings{}.batch_delay_ms;
   });
   node.handle(pace_changed{.load_percent = 100});
   auto cut = empty_cut(4);
@@ -63,7 +63,7 @@ BOOST_AUTO_TEST_CASE(under_load_a_batch_waits_for_the_one_before_and_briefly_for
 
 /// A client that received "accepted" must find its operation again after a crash.
 BOOST_AUTO_TEST_CASE(s15_an_operation_is_accepted_only_when_its_batch_is_stored) {
-  subject node(4, 0, [](settings& x) { x.lane_window = 1; });
+  subject node(4, 0, [](settings& config) { config.lane_window = 1; });
   BOOST_TEST(all<admitted>(node.submit({operation_of(1), operation_of(2)})).empty());
   BOOST_TEST(all<admitted>(node.submit({operation_of(1)})).empty(), "known, but not stored");
   const auto effects = node.wait(5);
@@ -79,7 +79,8 @@ BOOST_AUTO_TEST_CASE(s15_an_operation_is_accepted_only_when_its_batch_is_stored)
 }
 
 BOOST_AUTO_TEST_CASE(repeated_submissions_of_a_waiting_operation_are_limited) {
-  subject node(4, 0, [](settings& x) { x.queue_operations = 3, x.lane_window = 1; });
+  subject node(4, 0,
+               [](settings& config) { config.queue_operations = 3, config.lane_window = 1; });
   node.submit({operation_of(1)});
   node.wait(5);
   node.submit({operation_of(2)});
@@ -91,7 +92,7 @@ BOOST_AUTO_TEST_CASE(repeated_submissions_of_a_waiting_operation_are_limited) {
 BOOST_AUTO_TEST_CASE(no_ordered_operation_passes_one_that_was_refused) {
   using enum admission;
   for (const bool is_ordered : {false, true}) {
-    subject node(4, 0, [](settings& x) { x.queue_bytes = 4000; });
+    subject node(4, 0, [](settings& config) { config.queue_bytes = 4000; });
     node.handle(operations_submitted{
         ++node.tickets, {operation_of(1), operation_of(2, 3900), operation_of(3)}, is_ordered});
     const auto effects = node.wait(node.chosen.batch_delay_ms);
@@ -120,7 +121,7 @@ BOOST_AUTO_TEST_CASE(a_node_with_a_forked_lane_refuses_operations_until_the_fork
 }
 
 BOOST_AUTO_TEST_CASE(a_batch_is_sealed_at_once_when_it_is_large_enough) {
-  subject node(4, 0, [](settings& x) { x.batch_bytes = 1000; });
+  subject node(4, 0, [](settings& config) { config.batch_bytes = 1000; });
   const auto effects =
       node.submit({operation_of(1, 400), operation_of(2, 400), operation_of(3, 400)});
   const auto batches = broadcasts<batch_message>(effects);
@@ -156,20 +157,20 @@ BOOST_AUTO_TEST_CASE(an_operation_without_its_arguments_is_refused) {
 }
 
 BOOST_AUTO_TEST_CASE(an_operation_that_cannot_fit_a_batch_is_too_large) {
-  subject node(4, 0, [](settings& x) { x.batch_bytes = 1000; });
+  subject node(4, 0, [](settings& config) { config.batch_bytes = 1000; });
   node.submit({operation_of(1, 1000), operation_of(2)});
   const auto effects = node.wait(5);
   BOOST_TEST(node.verdicts(effects)[0] == admission::too_large);
   BOOST_TEST(node.verdicts(effects)[1] == admission::accepted);
-  subject roomy(4, 0, [](settings& x) { x.batch_bytes = limits::max_batch_bytes; });
+  subject roomy(4, 0, [](settings& config) { config.batch_bytes = limits::max_batch_bytes; });
   BOOST_TEST(roomy.verdicts(roomy.submit({operation_of(1, limits::max_operation_bytes)}))[0]
              == admission::too_large);
 }
 
 BOOST_AUTO_TEST_CASE(the_largest_batch_opens_at_its_receiver) {
-  subject node(4, 0, [](settings& x) {
-    x.batch_bytes = x.window_bytes = 16 << 20;
-    x.lane_operations = x.window_weight = 100'000;
+  subject node(4, 0, [](settings& config) {
+    config.batch_bytes = config.window_bytes = 16 << 20;
+    config.lane_operations = config.window_weight = 100'000;
   });
   std::vector<operation> many;
   for (std::uint32_t i = 0; i < 20'000; ++i)
@@ -214,7 +215,7 @@ BOOST_AUTO_TEST_CASE(an_author_cannot_use_one_id_for_two_pending_operations) {
 }
 
 BOOST_AUTO_TEST_CASE(admission_is_bounded_until_batches_are_final) {
-  subject node(4, 0, [](settings& x) { x.queue_operations = 5; });
+  subject node(4, 0, [](settings& config) { config.queue_operations = 5; });
   node.submit(
       {operation_of(1), operation_of(2), operation_of(3), operation_of(4), operation_of(1)});
   const auto verdicts = node.verdicts(node.wait(5)); // sealed, but not final
@@ -230,7 +231,7 @@ BOOST_AUTO_TEST_CASE(admission_is_bounded_until_batches_are_final) {
 }
 
 BOOST_AUTO_TEST_CASE(one_account_cannot_fill_the_queue) {
-  subject node(4, 0, [](settings& x) { x.queue_operations = 6; });
+  subject node(4, 0, [](settings& config) { config.queue_operations = 6; });
   auto by_other = operation_of(5);
   by_other.author = "guard";
   node.submit({operation_of(1), operation_of(2), operation_of(3), operation_of(4), by_other});
@@ -248,7 +249,8 @@ BOOST_AUTO_TEST_CASE(one_account_cannot_fill_the_queue) {
 
 /// Otherwise a client that imports a large file delays everyone else's operations by seconds.
 BOOST_AUTO_TEST_CASE(an_operation_overtakes_the_queue_of_another_account) {
-  subject node(4, 0, [](settings& x) { x.batch_bytes = 1000, x.lane_operations = 4; });
+  subject node(4, 0,
+               [](settings& config) { config.batch_bytes = 1000, config.lane_operations = 4; });
   std::vector<operation> import;
   for (std::uint32_t i = 0; i < 20; ++i)
     import.push_back(operation_of(i, 400));
@@ -270,7 +272,7 @@ BOOST_AUTO_TEST_CASE(an_operation_overtakes_the_queue_of_another_account) {
 }
 
 BOOST_AUTO_TEST_CASE(admission_is_bounded_in_bytes_too) {
-  subject node(4, 0, [](settings& x) { x.queue_bytes = 1700; });
+  subject node(4, 0, [](settings& config) { config.queue_bytes = 1700; });
   node.submit({operation_of(1, 600), operation_of(2, 600), operation_of(3, 100)});
   const auto verdicts = node.verdicts(node.wait(5));
   BOOST_TEST(verdicts[0] == admission::accepted);
@@ -279,7 +281,7 @@ BOOST_AUTO_TEST_CASE(admission_is_bounded_in_bytes_too) {
 }
 
 BOOST_AUTO_TEST_CASE(the_lane_window_holds_batches_back_until_earlier_ones_are_final) {
-  subject node(4, 0, [](settings& x) { x.lane_window = 2; });
+  subject node(4, 0, [](settings& config) { config.lane_window = 2; });
   for (std::uint32_t i = 1; i <= 4; ++i) {
     node.submit({operation_of(i)});
     node.wait(5);
@@ -414,7 +416,8 @@ BOOST_AUTO_TEST_CASE(peers_that_announce_nothing_are_waited_for_a_limited_time) 
 
 BOOST_AUTO_TEST_CASE(a_node_far_behind_in_its_own_lane_waits_before_it_seals_a_batch) {
   const auto lane = lane_of(0, 30);
-  auto node = restarted_node({1, 2, 3}, {}, [](settings& x) { x.peer_lane_window = 10; });
+  auto node =
+      restarted_node({1, 2, 3}, {}, [](settings& config) { config.peer_lane_window = 10; });
   for (const node_index each : {1, 2, 3})
     node.hear(each, have_message{{lane[29]->tip()}});
   BOOST_TEST(broadcasts<batch_message>(node.wait(60'000)).empty());
@@ -473,8 +476,10 @@ BOOST_AUTO_TEST_CASE(s16_6_without_its_votes_a_node_signs_no_batch) {
 
 BOOST_AUTO_TEST_CASE(s31_a_forwarded_batch_is_accepted_only_when_it_is_final_and_unchanged) {
   subject observer(4, 9);
-  const auto finalize = [&](const std::pair<node_index, carry_request>& x) {
-    const auto carried = seal(keys_of(x.first), batch{1, x.first, 1, {}, x.second.operations});
+  const auto finalize = [&](const std::pair<node_index, carry_request>& addressed_request) {
+    const auto carried =
+        seal(keys_of(addressed_request.first),
+             batch{1, addressed_request.first, 1, {}, addressed_request.second.operations});
     BOOST_TEST(all<admitted>(observer.hear_batch(carried)).empty());
     return observer.handle(cut_finalized{{carried->tip()}});
   };
@@ -518,7 +523,7 @@ BOOST_AUTO_TEST_CASE(s31_a_forwarded_batch_that_is_cut_or_extended_is_sent_again
 }
 
 BOOST_AUTO_TEST_CASE(s31_a_full_forwarded_batch_has_one_signature_and_stays_in_one_batch) {
-  subject observer(4, 9), voter(4, 0, [](settings&x) { x.batch_bytes = 1000; });
+  subject observer(4, 9), voter(4, 0, [](settings&config) { config.batch_bytes = 1000; });
   const auto forwarded =
       sent<carry_request>(observer.submit(operations_from(0, 3000))).at(0).second;
   voter.hear(9, forwarded);
@@ -559,20 +564,30 @@ BOOST_AUTO_TEST_CASE(s31_a_voter_refuses_all_of_a_malformed_or_oversized_forward
     return voter.disk.empty();
   };
   BOOST_TEST(!is_refused([](auto&) {}));
-  BOOST_TEST(is_refused([](auto& x) { x.clear(); }));
-  BOOST_TEST(is_refused([](auto& x) { x[0].carried->origin.reset(); }));
-  BOOST_TEST(is_refused([](auto& x) { x[9].carried.reset(); }));
-  BOOST_TEST(is_refused([](auto& x) { x[9].carried->node = 7; }));
-  BOOST_TEST(is_refused([](auto& x) { x[9].carried = x[0].carried; }));
-  BOOST_TEST(is_refused([](auto& x) { x[9].erased.emplace(); }));
-  BOOST_TEST(is_refused([](auto& x) { x[9].action.resize(limits::max_operation_bytes, 'x'); }));
-  BOOST_TEST(is_refused([](auto& x) { x.resize(2049, operation(x.back())); }));
-  BOOST_TEST(is_refused([](auto& x) {
-    for (auto& each : x)
+  BOOST_TEST(is_refused([](auto& carried_operations) { carried_operations.clear(); }));
+  BOOST_TEST(is_refused(
+      [](auto& carried_operations) { carried_operations[0].carried->origin.reset(); }));
+  BOOST_TEST(
+      is_refused([](auto& carried_operations) { carried_operations[9].carried.reset(); }));
+  BOOST_TEST(
+      is_refused([](auto& carried_operations) { carried_operations[9].carried->node = 7; }));
+  BOOST_TEST(is_refused([](auto& carried_operations) {
+    carried_operations[9].carried = carried_operations[0].carried;
+  }));
+  BOOST_TEST(
+      is_refused([](auto& carried_operations) { carried_operations[9].erased.emplace(); }));
+  BOOST_TEST(is_refused([](auto& carried_operations) {
+    carried_operations[9].action.resize(limits::max_operation_bytes, 'x');
+  }));
+  BOOST_TEST(is_refused([](auto& carried_operations) {
+    carried_operations.resize(2049, operation(carried_operations.back()));
+  }));
+  BOOST_TEST(is_refused([](auto& carried_operations) {
+    for (auto& each : carried_operations)
       each.author_signature.emplace();
   }));
-  BOOST_TEST(is_refused([](auto& x) {
-    for (auto& each : x)
+  BOOST_TEST(is_refused([](auto& carried_operations) {
+    for (auto& each : carried_operations)
       each.action.resize(1100, 'x');
   }));
 }
@@ -597,7 +612,7 @@ BOOST_AUTO_TEST_CASE(s31_a_lane_has_one_forwarded_batch_of_a_node_at_a_time) {
 }
 
 BOOST_AUTO_TEST_CASE(s31_a_forwarded_batch_uses_one_turn_for_each_operation) {
-  subject voter(4, 0, [](settings& x) { x.lane_window = 1; });
+  subject voter(4, 0, [](settings& config) { config.lane_window = 1; });
   voter.hear(8, forwarded_batch_of(8, operations_from(0, 300)));
   voter.hear(8, forwarded_batch_of(8, operations_from(300, 300)));
   voter.submit(operations_from(1000, 200));

@@ -112,7 +112,7 @@ BOOST_AUTO_TEST_CASE(s32_1_a_wider_window_admits_more_of_each_lane) {
 }
 
 BOOST_AUTO_TEST_CASE(s32_3_witnesses_widen_the_window_at_most_fourfold) {
-  subject node(4, 0, [](settings& x) { x.window_weight = 10; });
+  subject node(4, 0, [](settings& config) { config.window_weight = 10; });
   const auto first = seal(keys_of(1), {1, 1, 1, {}, many(0, 40)});
   const auto second = seal(keys_of(1), {1, 1, 2, first->id, many(40, 1)});
   node.hear_batch(first);

@@ -60,21 +60,24 @@ struct delivered {
 
 inline caf::behavior recorder(caf::event_based_actor* self, std::shared_ptr<delivered> into) {
   self->set_default_handler(caf::drop);
-  self->set_down_handler(
-      [into](const caf::down_msg&) { into->change([](delivered& x) { ++x.monitors_fired; }); });
+  self->set_down_handler([into](const caf::down_msg&) {
+    into->change([](delivered& deliveries) { ++deliveries.monitors_fired; });
+  });
   return {
       [=](frame_atom, node_index sender, const shared_frame& frame) {
-        into->change([&](delivered& x) {
-          x.frames.push_back({sender, frame->size(), frame->front(), frame->back()});
-          if (x.slow) x.kept_frames.push_back(frame);
+        into->change([&](delivered& deliveries) {
+          deliveries.frames.push_back({sender, frame->size(), frame->front(), frame->back()});
+          if (deliveries.slow) deliveries.kept_frames.push_back(frame);
         });
       },
       [=](up_atom, node_index index, const caf::actor& peer) {
         self->monitor(peer);
-        into->change([&](delivered& x) { x.up[index] = peer, ++x.ups; });
+        into->change(
+            [&](delivered& deliveries) { deliveries.up[index] = peer, ++deliveries.ups; });
       },
       [=](down_atom, node_index index) {
-        into->change([&](delivered& x) { x.up.erase(index), ++x.downs; });
+        into->change(
+            [&](delivered& deliveries) { deliveries.up.erase(index), ++deliveries.downs; });
       },
   };
 }

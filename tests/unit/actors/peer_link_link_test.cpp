@@ -169,7 +169,7 @@ BOOST_FIXTURE_TEST_CASE(a_new_sink_is_informed_of_the_links_that_are_up, pair_of
   a.send(1, bytes{3});
   BOOST_TEST(seen->wait([](auto& x) { return x.frames.size() == 1; }));
   BOOST_TEST(b.seen->frames.empty());
-  seen->change([](auto& x) { x.up.clear(); });
+  seen->change([](auto& deliveries) { deliveries.up.clear(); });
   caf::anon_send_exit(sink, caf::exit_reason::user_shutdown);
 }
 
@@ -183,7 +183,7 @@ BOOST_AUTO_TEST_CASE(a_new_sink_is_informed_of_the_peers_that_are_down) {
   caf::anon_send(b.links, sink_atom::value, sink);
   BOOST_TEST(
       seen->wait([](auto& x) { return x.ups == 1 && x.downs == 1 && x.up.contains(0); }));
-  seen->change([](auto& x) { x.up.clear(); });
+  seen->change([](auto& deliveries) { deliveries.up.clear(); });
   caf::anon_send_exit(sink, caf::exit_reason::user_shutdown);
 }
 
@@ -222,7 +222,7 @@ BOOST_AUTO_TEST_CASE(a_slow_sink_uses_limited_memory_and_dropped_frames_are_coun
   fast.limits.queue.queue_bytes = limit;
   node a{fast};
   BOOST_REQUIRE(a.wait_up(1));
-  b.seen->change([](auto& x) { x.slow = true; });
+  b.seen->change([](auto& deliveries) { deliveries.slow = true; });
   std::size_t sent = 0;
   const auto held = [&] {
     const std::lock_guard lock{b.seen->mutex};
@@ -250,7 +250,7 @@ BOOST_AUTO_TEST_CASE(a_slow_sink_uses_limited_memory_and_dropped_frames_are_coun
   // Small frames still fit into the queue.
   a.send(1, bytes{42});
   BOOST_TEST(a.info(1).dropped_frames == dropped);
-  b.seen->change([](auto& x) { x.slow = false; });
+  b.seen->change([](auto& deliveries) { deliveries.slow = false; });
   BOOST_TEST(b.seen->wait([&](auto& x) { return x.frames.size() + dropped == sent + 1; }));
   BOOST_TEST(b.seen->frames.back().first == 42);
 }
@@ -337,8 +337,9 @@ BOOST_AUTO_TEST_CASE(a_port_in_use_ends_peer_links_with_an_error) {
   caf::scoped_actor self{b.system()};
   const auto links = peer_link::spawn_links(b.system(), settings, b.sink);
   self->monitor(links);
-  self->receive(
-      [](const caf::down_msg& x) { BOOST_TEST((x.reason == caf::sec::cannot_open_port)); });
+  self->receive([](const caf::down_msg& down_message) {
+    BOOST_TEST((down_message.reason == caf::sec::cannot_open_port));
+  });
 }
 
 BOOST_AUTO_TEST_CASE(nodes_in_one_process_are_connected_by_plain_handles) {

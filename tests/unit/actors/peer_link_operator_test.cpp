@@ -40,18 +40,18 @@ caf::behavior fake_introspector(caf::event_based_actor* self,
   return {
       [=](operator_up_atom, std::uint64_t serial, const public_key& key, const std::string&,
           const caf::actor& handle) {
-        into->change([&](introspector_log& x) {
-          x.sessions[serial] = handle;
-          x.keys.push_back(key);
+        into->change([&](introspector_log& session_log) {
+          session_log.sessions[serial] = handle;
+          session_log.keys.push_back(key);
         });
       },
       [=](frame_atom, std::uint64_t, const shared_frame&) {
-        into->change([](introspector_log& x) { ++x.frames; });
+        into->change([](introspector_log& session_log) { ++session_log.frames; });
       },
       [=](operator_down_atom, std::uint64_t serial) {
-        into->change([&](introspector_log& x) {
-          x.sessions.erase(serial);
-          ++x.downs;
+        into->change([&](introspector_log& session_log) {
+          session_log.sessions.erase(serial);
+          ++session_log.downs;
         });
       },
   };
@@ -71,7 +71,7 @@ struct node_with_operators {
   node_with_operators() { caf::anon_send(target.links, operators_atom::value, introspector); }
   ~node_with_operators() {
     caf::anon_send_exit(introspector, caf::exit_reason::user_shutdown);
-    operators->change([](introspector_log& x) { x.sessions.clear(); });
+    operators->change([](introspector_log& session_log) { session_log.sessions.clear(); });
   }
 
   link_settings settings() {
@@ -118,19 +118,21 @@ BOOST_AUTO_TEST_CASE(frames_of_an_operator_reach_the_introspector_only) {
   shell_of_bob.send(1, bytes{1, 2, 3});
   BOOST_TEST(operators->wait([](auto& x) { return x.frames == 1; }));
   caf::actor back;
-  operators->change([&](introspector_log& x) { back = x.sessions.begin()->second; });
+  operators->change(
+      [&](introspector_log& session_log) { back = session_log.sessions.begin()->second; });
   caf::anon_send(back, frame_atom::value, std::make_shared<const bytes>(bytes{9}));
   BOOST_TEST(shell_of_bob.seen->wait([](auto& x) { return x.frames.size() == 1; }));
-  target.seen->change([](delivered& x) {
-    BOOST_TEST(x.ups == 0); // the sink for peers got no link and no frame
-    BOOST_TEST(x.frames.empty());
+  target.seen->change([](delivered& deliveries) {
+    BOOST_TEST(deliveries.ups == 0); // the sink for peers got no link and no frame
+    BOOST_TEST(deliveries.frames.empty());
   });
 }
 
 BOOST_AUTO_TEST_CASE(an_unknown_key_is_refused) {
   node shell_of_stranger(shell(signing_key::generate()));
   BOOST_TEST(!shell_of_stranger.wait_up(1, 1s));
-  operators->change([](introspector_log& x) { BOOST_TEST(x.sessions.empty()); });
+  operators->change(
+      [](introspector_log& session_log) { BOOST_TEST(session_log.sessions.empty()); });
 }
 
 BOOST_AUTO_TEST_CASE(only_a_member_can_delegate_to_an_unknown_key) {
@@ -150,9 +152,9 @@ BOOST_AUTO_TEST_CASE(the_key_of_a_node_does_not_authenticate_an_operator) {
   BOOST_REQUIRE(target.wait_up(0)); // accepted as the peer that has this key
   other.send(1, bytes{1, 2, 3});
   BOOST_REQUIRE(target.seen->wait([](auto& x) { return x.frames.size() == 1; }));
-  operators->change([](introspector_log& x) {
-    BOOST_TEST(x.sessions.empty());
-    BOOST_TEST(x.frames == 0u);
+  operators->change([](introspector_log& session_log) {
+    BOOST_TEST(session_log.sessions.empty());
+    BOOST_TEST(session_log.frames == 0u);
   });
 }
 
@@ -161,7 +163,8 @@ BOOST_AUTO_TEST_CASE(an_operator_on_another_chain_is_refused) {
   settings.chain = digest{{7}};
   node other(settings);
   BOOST_TEST(!other.wait_up(1, 1s));
-  operators->change([](introspector_log& x) { BOOST_TEST(x.sessions.empty()); });
+  operators->change(
+      [](introspector_log& session_log) { BOOST_TEST(session_log.sessions.empty()); });
 }
 
 BOOST_AUTO_TEST_CASE(an_oversized_frame_ends_the_connection) {
@@ -169,7 +172,8 @@ BOOST_AUTO_TEST_CASE(an_oversized_frame_ends_the_connection) {
   BOOST_REQUIRE(talkative.wait_up(1));
   talkative.send(1, bytes(4097, 1));
   BOOST_TEST(operators->wait([](auto& x) { return x.downs == 1; }));
-  operators->change([](introspector_log& x) { BOOST_TEST(x.frames == 0u); });
+  operators->change(
+      [](introspector_log& session_log) { BOOST_TEST(session_log.frames == 0u); });
 }
 
 BOOST_AUTO_TEST_CASE(operators_beyond_the_limit_are_refused_and_connected_ones_stay) {
@@ -179,7 +183,7 @@ BOOST_AUTO_TEST_CASE(operators_beyond_the_limit_are_refused_and_connected_ones_s
   // opens a session.
   BOOST_TEST(
       !operators->wait([](auto& x) { return x.sessions.size() > connection_limit; }, 1s));
-  operators->change([](introspector_log& x) { BOOST_TEST(x.downs == 0u); });
+  operators->change([](introspector_log& session_log) { BOOST_TEST(session_log.downs == 0u); });
   inside.pop_back();
   BOOST_TEST(operators->wait([](auto& x) { return x.downs == 1; }));
   BOOST_TEST(operators->wait([](auto& x) { return x.sessions.size() == connection_limit; }));
@@ -201,8 +205,9 @@ BOOST_AUTO_TEST_CASE(the_key_with_the_most_connections_loses_one_to_a_new_operat
   BOOST_TEST(operators->wait([](auto& x) { return x.downs == 1; }));
   // The disconnected shell is accepted again only when there is room.
   BOOST_TEST(!operators->wait([](auto& x) { return x.downs > 1; }, 1s));
-  operators->change(
-      [](introspector_log& x) { BOOST_TEST(x.sessions.size() == connection_limit); });
+  operators->change([](introspector_log& session_log) {
+    BOOST_TEST(session_log.sessions.size() == connection_limit);
+  });
 }
 
 // end_to_end_shell tests the message that the operator sees.
@@ -269,7 +274,8 @@ BOOST_AUTO_TEST_CASE(an_operator_that_floods_the_node_is_disconnected_for_a_whil
   for (int i = 0; i < 5000; ++i)
     flooding.send(1, bytes{1, 2, 3});
   BOOST_REQUIRE(operators->wait([](auto& x) { return x.downs == 1; }));
-  operators->change([](introspector_log& x) { BOOST_TEST(x.frames < 5000u); });
+  operators->change(
+      [](introspector_log& session_log) { BOOST_TEST(session_log.frames < 5000u); });
   // It keeps dialing. Another operator is accepted in the meantime.
   node shell_of_bob(shell(bob));
   BOOST_REQUIRE(shell_of_bob.wait_up(1));
@@ -280,8 +286,8 @@ BOOST_AUTO_TEST_CASE(an_operator_that_floods_the_node_is_disconnected_for_a_whil
 BOOST_AUTO_TEST_CASE(an_operator_disconnected_by_the_introspector_is_refused_for_a_while) {
   node talkative(shell(alice));
   BOOST_REQUIRE(operators->wait([](auto& x) { return x.sessions.size() == 1; }));
-  operators->change([&](introspector_log& x) {
-    caf::anon_send(target.links, cut_atom::value, x.sessions.begin()->first);
+  operators->change([&](introspector_log& session_log) {
+    caf::anon_send(target.links, cut_atom::value, session_log.sessions.begin()->first);
   });
   BOOST_REQUIRE(operators->wait([](auto& x) { return x.downs == 1; }));
   BOOST_TEST(!operators->wait([](auto& x) { return x.sessions.size() == 1; }, 500ms));
@@ -296,10 +302,10 @@ BOOST_AUTO_TEST_CASE(an_operator_with_a_revoked_key_is_disconnected_and_refused)
   caf::anon_send(target.links, operators_atom::value, operator_list{now_admitted});
   BOOST_REQUIRE(operators->wait([](auto& x) { return x.downs == 1; }));
   BOOST_TEST(!operators->wait([](auto& x) { return x.sessions.size() == 2; }, 1s));
-  operators->change([&](introspector_log& x) {
-    BOOST_TEST(x.sessions.size() == 1u);
+  operators->change([&](introspector_log& session_log) {
+    BOOST_TEST(session_log.sessions.size() == 1u);
     // Reported again, because the role may have changed.
-    BOOST_TEST((x.keys.back() == bob.public_part()));
+    BOOST_TEST((session_log.keys.back() == bob.public_part()));
   });
 }
 
@@ -307,15 +313,17 @@ BOOST_AUTO_TEST_CASE(an_operator_that_does_not_read_answers_is_disconnected) {
   node lazy(shell(alice));
   BOOST_REQUIRE(lazy.wait_up(1));
   BOOST_REQUIRE(operators->wait([](auto& x) { return x.sessions.size() == 1; }));
-  lazy.seen->change([](delivered& x) { x.slow = true; }); // its receive credit is used up
+  lazy.seen->change(
+      [](delivered& deliveries) { deliveries.slow = true; }); // its receive credit is used up
   caf::actor back;
-  operators->change([&](introspector_log& x) { back = x.sessions.begin()->second; });
+  operators->change(
+      [&](introspector_log& session_log) { back = session_log.sessions.begin()->second; });
   const auto answer = std::make_shared<const bytes>(bytes(256 * 1024, 1));
   // More than the sockets and the buffers of both sides can hold.
   for (int i = 0; i < 400; ++i)
     caf::anon_send(back, frame_atom::value, answer);
   BOOST_TEST(operators->wait([](auto& x) { return x.downs == 1; }));
-  lazy.seen->change([](delivered& x) { x.slow = false; });
+  lazy.seen->change([](delivered& deliveries) { deliveries.slow = false; });
 }
 
 BOOST_AUTO_TEST_CASE(a_new_introspector_is_informed_of_connected_operators) {
@@ -325,7 +333,7 @@ BOOST_AUTO_TEST_CASE(a_new_introspector_is_informed_of_connected_operators) {
   const auto renewed = target.system().spawn(fake_introspector, second);
   caf::anon_send(target.links, operators_atom::value, renewed);
   BOOST_TEST(second->wait([](auto& x) { return x.sessions.size() == 1; }));
-  second->change([](introspector_log& x) { x.sessions.clear(); });
+  second->change([](introspector_log& session_log) { session_log.sessions.clear(); });
   caf::anon_send_exit(renewed, caf::exit_reason::user_shutdown);
 }
 

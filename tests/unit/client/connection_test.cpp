@@ -18,9 +18,9 @@ BOOST_AUTO_TEST_SUITE(http)
 
 BOOST_AUTO_TEST_CASE(a_kept_alive_connection_that_the_server_closed_is_reopened) {
   std::atomic<int> count = 0;
-  server gate([&](const received_request& x) -> std::optional<server_answer> {
+  server gate([&](const received_request& incoming_request) -> std::optional<server_answer> {
     if (++count == 2) return std::nullopt;
-    return server_answer{200, x.path, ""};
+    return server_answer{200, incoming_request.path, ""};
   });
   http_client client(gate.target());
   BOOST_TEST(client.send({http_method::get, "/one", "", "", std::chrono::seconds(5)})->body
@@ -280,14 +280,14 @@ BOOST_AUTO_TEST_CASE(a_refused_repetition_does_not_hide_that_an_operation_may_be
 }
 
 BOOST_AUTO_TEST_CASE(a_connection_reads_its_own_writes_at_the_next_gateway) {
-  server first([&](const received_request& x) {
-    return x.method == "POST"
+  server first([&](const received_request& incoming_request) {
+    return incoming_request.method == "POST"
                ? server_answer{200, api::to_json(api::receipt{.height = 75, .ok = true}), ""}
                : server_answer{503, "", ""};
   });
   std::vector<std::string> paths;
-  server second([&](const received_request& x) {
-    paths.push_back(x.path);
+  server second([&](const received_request& incoming_request) {
+    paths.push_back(incoming_request.path);
     return server_answer{404};
   });
   connection mesh({first.target(), second.target()});

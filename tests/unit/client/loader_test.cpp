@@ -70,8 +70,8 @@ BOOST_AUTO_TEST_CASE(the_last_row_of_a_key_is_stored_last_although_the_first_is_
   std::map<std::string, std::size_t> heights;
   std::string executed;
   bool is_first = true;
-  server node([&](const received_request& x) -> std::optional<server_answer> {
-    std::istringstream lines(x.body);
+  server node([&](const received_request& incoming_request) -> std::optional<server_answer> {
+    std::istringstream lines(incoming_request.body);
     std::string answer;
     for (std::string line; std::getline(lines, line);) {
       const auto operation = *parse_json(line);
@@ -98,8 +98,8 @@ BOOST_AUTO_TEST_CASE(the_last_row_of_a_key_is_stored_last_although_the_first_is_
 
 BOOST_AUTO_TEST_CASE(an_empty_transaction_is_not_sent) {
   ledger held;
-  server node([&](const received_request& x) {
-    return server_answer{200, held.execute(x.body), ""};
+  server node([&](const received_request& incoming_request) {
+    return server_answer{200, held.execute(incoming_request.body), ""};
   });
   loader sending({node.target()}, {"divisions", "cities"}, small());
   BOOST_TEST(sending.add_transaction(0, {}, [] {}));
@@ -110,20 +110,20 @@ BOOST_AUTO_TEST_CASE(an_empty_transaction_is_not_sent) {
 BOOST_AUTO_TEST_CASE(a_row_with_an_empty_cell_is_signed) {
   ledger held;
   std::string sent;
-  server node([&](const received_request& x) -> std::optional<server_answer> {
-    if (x.path == "/v1/session")
+  server node([&](const received_request& incoming_request) -> std::optional<server_answer> {
+    if (incoming_request.path == "/v1/session")
       return server_answer{200, api::to_json(api::session{.name = "li-na",
                                                           .home = "hq",
                                                           .tier = "level1",
                                                           .scopes = {"write"},
                                                           .chain = std::string(64, 'a')})};
-    if (x.path == "/v1/contracts/people")
+    if (incoming_request.path == "/v1/contracts/people")
       return server_answer{
           200, api::to_json(api::contract_with_source{
                    {}, R"(return { contract = 'people', version = 1, tables = { persons = {
         key = {'id'}, fields = { id = text{max=8}, age = optional(int64{}) }, store = {'anyone'} } } })"})};
-    sent = x.body;
-    return server_answer{200, held.execute(x.body), ""};
+    sent = incoming_request.body;
+    return server_answer{200, held.execute(incoming_request.body), ""};
   });
   auto to = node.target();
   to.signer = std::make_shared<request_signer>(signing_key::generate());
@@ -138,23 +138,24 @@ BOOST_AUTO_TEST_CASE(a_row_with_an_empty_cell_is_signed) {
 BOOST_AUTO_TEST_CASE(a_refused_signature_is_made_again_with_the_contract_in_force) {
   ledger held;
   std::atomic<bool> is_outdated = false;
-  server node([&](const received_request& x) -> std::optional<server_answer> {
-    if (x.path == "/v1/session")
+  server node([&](const received_request& incoming_request) -> std::optional<server_answer> {
+    if (incoming_request.path == "/v1/session")
       return server_answer{200, api::to_json(api::session{.name = "li-na",
                                                           .home = "hq",
                                                           .tier = "level1",
                                                           .scopes = {"write"},
                                                           .chain = std::string(64, 'a')})};
-    if (x.path.starts_with("/v1/contracts/people")) {
+    if (incoming_request.path.starts_with("/v1/contracts/people")) {
       is_outdated = false;
       return server_answer{
           200, api::to_json(api::contract_with_source{
                    {}, R"(return { contract = 'people', version = 1, tables = { persons = {
         key = {'id'}, fields = { id = text{max=8} }, store = {'anyone'} } } })"})};
     }
-    if (!is_outdated) return server_answer{200, held.execute(x.body), ""};
-    if (!x.body.ends_with('\n')) return problem_answer(422, "unsigned_operation");
-    const auto id = text_at(*parse_json(x.body), "id");
+    if (!is_outdated) return server_answer{200, held.execute(incoming_request.body), ""};
+    if (!incoming_request.body.ends_with('\n'))
+      return problem_answer(422, "unsigned_operation");
+    const auto id = text_at(*parse_json(incoming_request.body), "id");
     return server_answer{
         200, line_of(api::refused_line{.id = id, .code = "unsigned_operation"}), ""};
   });
@@ -182,13 +183,15 @@ BOOST_AUTO_TEST_CASE(rows_are_sent_in_requests_with_token_and_wait_through_all_g
   std::atomic<int> wrong = 0;
   std::atomic<int> by_port[2] = {0, 0};
   const auto handler = [&](int which) {
-    return [&, which](const received_request& x) -> std::optional<server_answer> {
-      if (x.method != "POST" || x.path.find("/v1/operations?wait=finalized") != 0
-          || x.authorization != "Bearer secret-token")
-        ++wrong;
-      ++by_port[which];
-      return server_answer{200, held.execute(x.body), ""};
-    };
+    return
+        [&, which](const received_request& incoming_request) -> std::optional<server_answer> {
+          if (incoming_request.method != "POST"
+              || incoming_request.path.find("/v1/operations?wait=finalized") != 0
+              || incoming_request.authorization != "Bearer secret-token")
+            ++wrong;
+          ++by_port[which];
+          return server_answer{200, held.execute(incoming_request.body), ""};
+        };
   };
   server first(handler(0)), second(handler(1));
   const auto done = load({first.target(), second.target()}, 23, small());
@@ -203,8 +206,8 @@ BOOST_AUTO_TEST_CASE(rows_are_sent_in_requests_with_token_and_wait_through_all_g
 
 BOOST_AUTO_TEST_CASE(a_connection_lost_before_the_answer_is_sent_again_with_the_same_ids) {
   ledger held;
-  server gate([&](const received_request& x) -> std::optional<server_answer> {
-    auto answer = held.execute(x.body);
+  server gate([&](const received_request& incoming_request) -> std::optional<server_answer> {
+    auto answer = held.execute(incoming_request.body);
     // The operations are executed, but the connection closes before the answer.
     if (held.requests++ % 2 == 0) return std::nullopt;
     return server_answer{200, std::move(answer), ""};
@@ -218,11 +221,11 @@ BOOST_AUTO_TEST_CASE(a_connection_lost_before_the_answer_is_sent_again_with_the_
 
 BOOST_AUTO_TEST_CASE(a_request_to_an_overloaded_gateway_is_repeated_later) {
   ledger held;
-  server gate([&](const received_request& x) -> std::optional<server_answer> {
+  server gate([&](const received_request& incoming_request) -> std::optional<server_answer> {
     if (held.requests++ < 3)
       return server_answer{held.requests % 2 == 0 ? 429u : 503u, R"({"detail":"full"})",
                            "Retry-After: 0\r\n"};
-    return server_answer{200, held.execute(x.body), ""};
+    return server_answer{200, held.execute(incoming_request.body), ""};
   });
   const auto done = load({gate.target()}, 10, small());
   BOOST_REQUIRE(done.has_value());
@@ -232,13 +235,13 @@ BOOST_AUTO_TEST_CASE(a_request_to_an_overloaded_gateway_is_repeated_later) {
 
 BOOST_AUTO_TEST_CASE(only_operations_without_a_receipt_are_sent_again) {
   ledger held;
-  server gate([&](const received_request& x) -> std::optional<server_answer> {
-    auto answer = held.execute(x.body);
+  server gate([&](const received_request& incoming_request) -> std::optional<server_answer> {
+    auto answer = held.execute(incoming_request.body);
     if (held.requests++ > 0) return server_answer{200, std::move(answer), ""};
     // The answer to the first request has a receipt, an accepted operation, an overloaded one,
     // and nothing for the others.
     std::vector<std::string> ids;
-    std::istringstream lines(x.body);
+    std::istringstream lines(incoming_request.body);
     for (std::string line; std::getline(lines, line);)
       ids.push_back(text_at(*parse_json(line), "id"));
     return server_answer{200,
@@ -273,8 +276,8 @@ BOOST_AUTO_TEST_CASE(a_refused_transaction_names_the_row_of_its_step_whatever_th
 
 BOOST_AUTO_TEST_CASE(refused_rows_are_listed_by_line_number) {
   ledger held;
-  server gate([&](const received_request& x) -> std::optional<server_answer> {
-    std::istringstream lines(x.body);
+  server gate([&](const received_request& incoming_request) -> std::optional<server_answer> {
+    std::istringstream lines(incoming_request.body);
     std::string answer;
     for (std::string line; std::getline(lines, line);) {
       const auto parsed = *parse_json(line);
@@ -340,9 +343,9 @@ BOOST_AUTO_TEST_CASE(a_gateway_that_never_comes_back_is_given_up) {
 
 BOOST_AUTO_TEST_CASE(an_interrupted_load_of_calls_warns_against_a_repetition) {
   ledger held;
-  server gate([&](const received_request& x) -> std::optional<server_answer> {
+  server gate([&](const received_request& incoming_request) -> std::optional<server_answer> {
     if (held.requests++ > 0) return std::nullopt;
-    return server_answer{200, held.execute(x.body), ""};
+    return server_answer{200, held.execute(incoming_request.body), ""};
   });
   auto settings = small();
   settings.window = 1;

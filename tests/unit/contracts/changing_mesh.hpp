@@ -104,9 +104,11 @@ struct changing_mesh {
   }
   void check_restart() const {
     const auto read = rules_in_force(executor.base(), stored).value()->mesh();
-    const auto all_of = [](const mesh_facts::party& x) {
-      return std::tie(x.name, x.at, *x.accounts, x.role, x.address, x.link_key, x.offered,
-                      x.last_epoch, x.host, x.key, x.moved_height, x.limits);
+    const auto all_of = [](const mesh_facts::party& member_party) {
+      return std::tie(member_party.name, member_party.at, *member_party.accounts,
+                      member_party.role, member_party.address, member_party.link_key,
+                      member_party.offered, member_party.last_epoch, member_party.host,
+                      member_party.key, member_party.moved_height, member_party.limits);
     };
     BOOST_TEST(std::ranges::equal(read.parties, mesh().parties, {}, all_of, all_of));
     BOOST_TEST((read.newest == mesh().newest && read.next_vm == mesh().next_vm));

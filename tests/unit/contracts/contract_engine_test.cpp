@@ -197,8 +197,9 @@ struct engine_fixture {
   }
 };
 
-std::string outcome_text(const receipt& x) {
-  return std::string(to_string(x.result)) + (x.detail.empty() ? "" : " " + x.detail);
+std::string outcome_text(const receipt& operation_receipt) {
+  return std::string(to_string(operation_receipt.result))
+         + (operation_receipt.detail.empty() ? "" : " " + operation_receipt.detail);
 }
 
 } // namespace

@@ -82,11 +82,12 @@ struct ledger {
             },
             runs, rules};
   }
-  void apply(const executed_block& x) {
-    rules = x.rules;
-    stored.apply(x.result.height, x.result.changes, x.indexes);
-    newer.stored(x.result.height);
-    for (const auto& each : x.result.receipts)
+  void apply(const executed_block& block_outcome) {
+    rules = block_outcome.rules;
+    stored.apply(block_outcome.result.height, block_outcome.result.changes,
+                 block_outcome.indexes);
+    newer.stored(block_outcome.result.height);
+    for (const auto& each : block_outcome.result.receipts)
       ids.emplace(each.author, each.id);
   }
 };
@@ -360,8 +361,9 @@ BOOST_AUTO_TEST_CASE(a_contract_can_require_the_signature_of_the_author) {
     x.contract = "notary";
     return x;
   };
-  const auto sign = [&](operation& x, const digest& chain) {
-    x.author_signature = clerk_key().sign(author_signing_digest(chain, hq, x).raw);
+  const auto sign = [&](operation& authored_operation, const digest& chain) {
+    authored_operation.author_signature =
+        clerk_key().sign(author_signing_digest(chain, hq, authored_operation).raw);
   };
   CHECK_OUTCOME(outcome_of(deed(1, "clerk")), outcome::unsigned_operation, "clerk");
   auto good = deed(2, "clerk");
@@ -506,8 +508,8 @@ BOOST_AUTO_TEST_CASE(index_entries_follow_the_rows_through_a_block) {
 }
 
 BOOST_AUTO_TEST_CASE(a_genesis_that_contradicts_itself_is_refused) {
-  const auto complaint = [](const genesis_facts& x) {
-    const auto created = machine::make(x);
+  const auto complaint = [](const genesis_facts& genesis_input) {
+    const auto created = machine::make(genesis_input);
     return created ? "" : created.error().context;
   };
   auto x = facts();
@@ -537,10 +539,11 @@ operation add_account(std::uint32_t id, std::string name, std::string author = "
 }
 
 /// An operation of clerk@hq for the lane of coop.
-operation at_coop(operation x, const signing_key& key = clerk_key()) {
-  x.home = hq;
-  x.author_signature = key.sign(author_signing_digest(facts().chain, hq, x).raw);
-  return x;
+operation at_coop(operation authored_operation, const signing_key& key = clerk_key()) {
+  authored_operation.home = hq;
+  authored_operation.author_signature =
+      key.sign(author_signing_digest(facts().chain, hq, authored_operation).raw);
+  return authored_operation;
 }
 operation admit_clerk(std::uint32_t id) {
   return on_accounts(id, "change_account", {{"admit", "coop"}, {"name", "clerk"}});

@@ -119,9 +119,9 @@ struct random_rows {
                                 value("2026-11-05T08:30:00.000000Z")};
     return all[below(std::size(all))];
   }
-  value fitting(const field& x) {
+  value fitting(const field& target_field) {
     for (;;)
-      if (auto one = given(); convert(x, one)) return one;
+      if (auto one = given(); convert(target_field, one)) return one;
   }
   /// A row whose values mostly fit the table.
   value_map row(const table& table) {
@@ -661,11 +661,11 @@ BOOST_AUTO_TEST_CASE(only_indexes_whose_values_change_get_entries) {
   };
   const bytes key{9};
   const field_numbers by_state = table.indexes[0], by_remark = table.indexes[1];
-  const auto state_key = [&](const char* x) {
-    return encode_key(table, by_state, value_list{x});
+  const auto state_key = [&](const char* state_name) {
+    return encode_key(table, by_state, value_list{state_name});
   };
-  const auto remark_key = [&](std::int64_t x) {
-    return encode_key(table, by_remark, value_list{value(), x});
+  const auto remark_key = [&](std::int64_t remark_number) {
+    return encode_key(table, by_remark, value_list{value(), remark_number});
   };
   using changes = std::vector<index_change>;
 

@@ -73,9 +73,11 @@ value_map order(std::int64_t year, std::int64_t number, const std::string& custo
   put(row, "state", state);
   return row;
 }
-refusal why(const result<void, refusal>& x) { return x ? refusal{} : x.error(); }
-void must(const result<void, refusal>& x) {
-  BOOST_TEST_REQUIRE(x.has_value(), to_string(x.error().why));
+refusal why(const result<void, refusal>& attempt) {
+  return attempt ? refusal{} : attempt.error();
+}
+void must(const result<void, refusal>& attempt) {
+  BOOST_TEST_REQUIRE(attempt.has_value(), to_string(attempt.error().why));
 }
 
 } // namespace

@@ -21,8 +21,8 @@ struct inboxes : mesh_in_memory {
       return tx.put("shop.notes", make_row({{"year", n(2026)}, {"number", n(1)}}));
     }));
   }
-  static void must(const refusal& x) {
-    BOOST_TEST_REQUIRE(x.why == outcome::done, x.why << " " << x.detail);
+  static void must(const refusal& verdict) {
+    BOOST_TEST_REQUIRE(verdict.why == outcome::done, verdict.why << " " << verdict.detail);
   }
   refusal distribute(const std::string& table, const value_list& key,
                      std::initializer_list<std::pair<std::string_view, value>> to) {
@@ -60,7 +60,7 @@ struct inboxes : mesh_in_memory {
   }
 };
 
-outcome why(const refusal& x) { return x.why; }
+outcome why(const refusal& verdict) { return verdict.why; }
 
 } // namespace
 

@@ -262,18 +262,39 @@ BOOST_AUTO_TEST_CASE(s31_no_operation_of_a_changed_forwarded_batch_gets_a_receip
     return run_batch(a, forwarded).size();
   };
   BOOST_TEST(receipts([](auto&) {}) == 3u);
-  BOOST_TEST(receipts([](auto& x) { x[2].arguments = {}; }) == 0u);
-  BOOST_TEST(receipts([](auto& x) { --x[1].valid_until_ms; }) == 0u);
-  BOOST_TEST(receipts([](auto& x) { x[1].author = "clerk"; }) == 0u);
-  BOOST_TEST(receipts([](auto& x) { x[1].author_signature.emplace(); }) == 0u);
-  BOOST_TEST(receipts([](auto& x) { x[1].home = node_index{e}; }) == 0u);
-  BOOST_TEST(receipts([](auto& x) { x[2].carried->node = f; }) == 0u);
-  BOOST_TEST(receipts([](auto& x) { x.erase(x.begin()); }) == 0u);
-  BOOST_TEST(receipts([](auto& x) { x.erase(x.begin() + 1); }) == 0u);
-  BOOST_TEST(receipts([](auto& x) { x.pop_back(); }) == 0u);
-  BOOST_TEST(receipts([](auto& x) { x.push_back(x.back()); }) == 0u);
-  BOOST_TEST(receipts([](auto& x) { std::swap(x[1], x[2]); }) == 0u);
-  BOOST_TEST(receipts([](auto& x) { x[1].carried = x[0].carried; }) == 0u);
+  BOOST_TEST(receipts([](auto& batch_operations) { batch_operations[2].arguments = {}; })
+             == 0u);
+  BOOST_TEST(receipts([](auto& batch_operations) { --batch_operations[1].valid_until_ms; })
+             == 0u);
+  BOOST_TEST(receipts([](auto& batch_operations) { batch_operations[1].author = "clerk"; })
+             == 0u);
+  BOOST_TEST(
+      receipts([](auto& batch_operations) { batch_operations[1].author_signature.emplace(); })
+      == 0u);
+  BOOST_TEST(receipts([](auto& batch_operations) { batch_operations[1].home = node_index{e}; })
+             == 0u);
+  BOOST_TEST(receipts([](auto& batch_operations) { batch_operations[2].carried->node = f; })
+             == 0u);
+  BOOST_TEST(
+      receipts([](auto& batch_operations) { batch_operations.erase(batch_operations.begin()); })
+      == 0u);
+  BOOST_TEST(receipts([](auto& batch_operations) {
+               batch_operations.erase(batch_operations.begin() + 1);
+             })
+             == 0u);
+  BOOST_TEST(receipts([](auto& batch_operations) { batch_operations.pop_back(); }) == 0u);
+  BOOST_TEST(receipts([](auto& batch_operations) {
+               batch_operations.push_back(batch_operations.back());
+             })
+             == 0u);
+  BOOST_TEST(receipts([](auto& batch_operations) {
+               std::swap(batch_operations[1], batch_operations[2]);
+             })
+             == 0u);
+  BOOST_TEST(receipts([](auto& batch_operations) {
+               batch_operations[1].carried = batch_operations[0].carried;
+             })
+             == 0u);
 }
 
 BOOST_AUTO_TEST_CASE(s31_an_origin_signature_covers_nothing_after_its_forwarded_batch) {

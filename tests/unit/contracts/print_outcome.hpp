@@ -6,5 +6,7 @@
 #include <ostream>
 
 namespace tallymesh {
-inline std::ostream& operator<<(std::ostream& out, outcome x) { return out << to_string(x); }
+inline std::ostream& operator<<(std::ostream& out, outcome outcome_code) {
+  return out << to_string(outcome_code);
+}
 } // namespace tallymesh

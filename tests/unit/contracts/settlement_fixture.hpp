@@ -14,8 +14,8 @@
 
 namespace tallymesh {
 namespace contracts {
-inline std::ostream& operator<<(std::ostream& out, const refusal& x) {
-  return out << x.why << ' ' << x.detail;
+inline std::ostream& operator<<(std::ostream& out, const refusal& verdict) {
+  return out << verdict.why << ' ' << verdict.detail;
 }
 } // namespace contracts
 } // namespace tallymesh
@@ -45,9 +45,11 @@ inline const contract_set_ptr& rules() {
   return set;
 }
 
-inline value n(std::int64_t x) { return x; }
+inline value n(std::int64_t number) { return number; }
 /// An amount, given in hundredths.
-inline value cents(std::int64_t x) { return decimal{x * 100, settlement::amount_scale}; }
+inline value cents(std::int64_t cent_count) {
+  return decimal{cent_count * 100, settlement::amount_scale};
+}
 
 struct mesh_in_memory {
   memory_source stored;

@@ -20,8 +20,8 @@ struct shop : mesh_in_memory {
     must(settle_action("hq", "open_period", {{"period", "2026-11"}}));
     store_order("A1", 5);
   }
-  static void must(const refusal& x) {
-    BOOST_TEST_REQUIRE(x.why == outcome::done, x.why << " " << x.detail);
+  static void must(const refusal& verdict) {
+    BOOST_TEST_REQUIRE(verdict.why == outcome::done, verdict.why << " " << verdict.detail);
   }
   void store_order(const std::string& id, std::int64_t price) { must(try_to_store(id, price)); }
   refusal try_to_store(const std::string& id, std::int64_t price) {
@@ -80,7 +80,7 @@ struct shop : mesh_in_memory {
   }
 };
 
-outcome why(const refusal& x) { return x.why; }
+outcome why(const refusal& verdict) { return verdict.why; }
 
 } // namespace
 

@@ -50,7 +50,9 @@ BOOST_AUTO_TEST_CASE(each_currency_is_balanced_and_removed_accounts_must_be_empt
 
 BOOST_FIXTURE_TEST_CASE(the_stored_accounts_must_be_balanced, mesh_in_memory) {
   BOOST_TEST(!unbalanced_currency(stored).has_value());
-  const auto must = [](const refusal& x) { BOOST_TEST_REQUIRE(x.why == outcome::done, x); };
+  const auto must = [](const refusal& verdict) {
+    BOOST_TEST_REQUIRE(verdict.why == outcome::done, verdict);
+  };
   must(settle_action("hq", "define_currency",
                      {{"currency", "CNY"}, {"decimals", n(2)}, {"limit", cents(1000)}}));
   must(settle_action("hq", "open_period", {{"period", "2026-11"}}));

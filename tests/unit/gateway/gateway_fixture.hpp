@@ -401,8 +401,8 @@ inline std::string with_id(const std::string& operation, const std::string& id) 
   return "{\"id\":\"" + id + "\"," + operation.substr(1);
 }
 
-inline std::string text_of(const json::value& x, std::string_view name) {
-  return std::string(x.at(name).as_string());
+inline std::string text_of(const json::value& json_object, std::string_view name) {
+  return std::string(json_object.at(name).as_string());
 }
 
 inline std::vector<json::value> lines_of(const std::string& body) {

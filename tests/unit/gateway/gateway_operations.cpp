@@ -5,8 +5,8 @@
 #include <ctime>
 
 namespace std {
-static ostream& operator<<(ostream& out, const pair<unsigned, string>& x) {
-  return out << x.first << ' ' << x.second;
+static ostream& operator<<(ostream& out, const pair<unsigned, string>& status_and_text) {
+  return out << status_and_text.first << ' ' << status_and_text.second;
 }
 } // namespace std
 

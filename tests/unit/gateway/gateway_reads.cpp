@@ -619,13 +619,23 @@ BOOST_AUTO_TEST_CASE(unreasonable_comparisons_are_refused) {
     return compare_staff(at, operator_token, asked).get().status;
   };
   BOOST_TEST(status_of([](auto&) {}) == 200u);
-  BOOST_TEST(status_of([](auto& x) { x.count = 4'000'000'000; }) == 413u);
-  BOOST_TEST(status_of([](auto& x) { x.wanted.resize(50'001); }) == 413u);
-  BOOST_TEST(status_of([](auto& x) { x.height = 99; }) == 400u);
-  BOOST_TEST(status_of([](auto& x) { x.after = "x"; }) == 400u);
-  BOOST_TEST(status_of([](auto& x) { x.subject.fields = {"salary"}; }) == 422u);
-  BOOST_TEST(status_of([](auto& x) { x.subject.fields = {"id", "team", "team"}; }) == 400u);
-  BOOST_TEST(status_of([](auto& x) { x.subject.where = {{"salary", "1"}}; }) == 422u);
+  BOOST_TEST(status_of([](auto& altered_request) { altered_request.count = 4'000'000'000; })
+             == 413u);
+  BOOST_TEST(status_of([](auto& altered_request) { altered_request.wanted.resize(50'001); })
+             == 413u);
+  BOOST_TEST(status_of([](auto& altered_request) { altered_request.height = 99; }) == 400u);
+  BOOST_TEST(status_of([](auto& altered_request) { altered_request.after = "x"; }) == 400u);
+  BOOST_TEST(
+      status_of([](auto& altered_request) { altered_request.subject.fields = {"salary"}; })
+      == 422u);
+  BOOST_TEST(status_of([](auto& altered_request) {
+               altered_request.subject.fields = {"id", "team", "team"};
+             })
+             == 400u);
+  BOOST_TEST(status_of([](auto& altered_request) {
+               altered_request.subject.where = {{"salary", "1"}};
+             })
+             == 422u);
   BOOST_TEST(at.ask("POST", "/v1/tables/divisions.staff/comparison", "x").get().status == 400u);
   BOOST_TEST(at.ask("POST", "/v1/tables/divisions.secret/comparison", "x").get().status
              == 403u);

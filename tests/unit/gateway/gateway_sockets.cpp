@@ -939,8 +939,8 @@ BOOST_AUTO_TEST_CASE(a_body_without_a_token_in_the_header_is_short_and_comes_soo
       + operator_token
       + "</Password></UsernameToken></Security></s:Header><s:Body><List_cities/></s:Body>"
         "</s:Envelope>";
-  const auto length = [](std::size_t x) {
-    return "Content-Length: " + std::to_string(x) + "\r\n\r\n";
+  const auto length = [](std::size_t body_bytes) {
+    return "Content-Length: " + std::to_string(body_bytes) + "\r\n\r\n";
   };
   client known(at.gateway.bound_port());
   known.send(head + "Expect: 100-continue\r\n" + length(message.size()));

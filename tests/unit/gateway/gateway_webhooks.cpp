@@ -14,8 +14,10 @@ using namespace tallymesh::gateway::testing;
 namespace {
 
 /// Checks a signature as a target does, with the text of a public key.
-bool is_signed(const webhook_message& x, std::string_view signature, const std::string& key) {
-  const auto text = x.id + "." + x.timestamp + "." + x.body;
+bool is_signed(const webhook_message& delivered_webhook, std::string_view signature,
+               const std::string& key) {
+  const auto text =
+      delivered_webhook.id + "." + delivered_webhook.timestamp + "." + delivered_webhook.body;
   const auto raw = from_base64(signature.substr(4)).value(); // "v1a,"
   return crypto_sign_verify_detached(raw.data(), as_bytes(text).data(), text.size(),
                                      from_base64(key.substr(5))->data()) // "whpk_"

@@ -47,9 +47,9 @@ void check_bounded(const bytes& raw) {
 }
 
 void append(bytes& out, const bytes& more) { out.insert(out.end(), more.begin(), more.end()); }
-bytes u32(std::uint32_t x) {
-  return {static_cast<std::uint8_t>(x), static_cast<std::uint8_t>(x >> 8),
-          static_cast<std::uint8_t>(x >> 16), static_cast<std::uint8_t>(x >> 24)};
+bytes u32(std::uint32_t number) {
+  return {static_cast<std::uint8_t>(number), static_cast<std::uint8_t>(number >> 8),
+          static_cast<std::uint8_t>(number >> 16), static_cast<std::uint8_t>(number >> 24)};
 }
 bytes zeros(std::size_t size) { return bytes(size, 0); }
 bytes joined(std::initializer_list<bytes> parts) {

@@ -85,10 +85,14 @@ template <class T>
 std::string_view refusal(const result<T>& opened) {
   return opened ? "accepted" : to_string(opened.error().code);
 }
-std::string_view refusal_of(const batch& x) { return refusal(open_batch(encode(x), {})); }
-std::string_view refusal_of(const block& x) { return refusal(open_block(encode(x), 0, {})); }
-std::string_view refusal_of(const wire_message& x) {
-  return refusal(open_frame(make_frame(x)));
+std::string_view refusal_of(const batch& candidate_batch) {
+  return refusal(open_batch(encode(candidate_batch), {}));
+}
+std::string_view refusal_of(const block& candidate_block) {
+  return refusal(open_block(encode(candidate_block), 0, {}));
+}
+std::string_view refusal_of(const wire_message& candidate_message) {
+  return refusal(open_frame(make_frame(candidate_message)));
 }
 
 } // namespace
@@ -493,23 +497,52 @@ BOOST_AUTO_TEST_CASE(a_certificate_with_any_error_is_refused) {
     return messages_vocabulary_tests::refusal(verify(x, mesh.nodes, mesh.keys_of(0)));
   };
   BOOST_TEST(refusal([](auto&) {}) == "accepted");
-  BOOST_TEST(refusal([](auto& x) { std::swap(x.votes[0], x.votes[1]); }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { x.votes[1] = x.votes[0]; }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { x.votes.push_back(x.votes[3]); }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { x.votes[3].first = 4; }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { x.votes[3].first = 65535; }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { x.votes.erase(x.votes.begin()), x.votes[2].first = 2; })
+  BOOST_TEST(refusal([](auto& altered_certificate) {
+               std::swap(altered_certificate.votes[0], altered_certificate.votes[1]);
+             })
              == "malformed");
-  BOOST_TEST(refusal([](auto& x) { std::swap(x.votes[0].second, x.votes[1].second); })
+  BOOST_TEST(refusal([](auto& altered_certificate) {
+               altered_certificate.votes[1] = altered_certificate.votes[0];
+             })
+             == "malformed");
+  BOOST_TEST(refusal([](auto& altered_certificate) {
+               altered_certificate.votes.push_back(altered_certificate.votes[3]);
+             })
+             == "malformed");
+  BOOST_TEST(refusal([](auto& altered_certificate) { altered_certificate.votes[3].first = 4; })
+             == "malformed");
+  BOOST_TEST(
+      refusal([](auto& altered_certificate) { altered_certificate.votes[3].first = 65535; })
+      == "malformed");
+  BOOST_TEST(refusal([](auto& altered_certificate) {
+               altered_certificate.votes.erase(altered_certificate.votes.begin()),
+                   altered_certificate.votes[2].first = 2;
+             })
+             == "malformed");
+  BOOST_TEST(refusal([](auto& altered_certificate) {
+               std::swap(altered_certificate.votes[0].second,
+                         altered_certificate.votes[1].second);
+             })
              == "bad_signature");
-  BOOST_TEST(refusal([](auto& x) { x.votes[2].second.raw[5] ^= 1; }) == "bad_signature");
-  BOOST_TEST(refusal([](auto& x) { x.block = other_block; }) == "bad_signature");
-  BOOST_TEST(refusal([](auto& x) { x.view = 10; }) == "bad_signature");
-  BOOST_TEST(refusal([](auto& x) { x.kind = item_kind::finalize; }) == "bad_signature");
-  BOOST_TEST(refusal([](auto& x) { x.kind = item_kind::nullify; }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { x.block = {}; }) == "malformed");
+  BOOST_TEST(refusal([](auto& altered_certificate) {
+               altered_certificate.votes[2].second.raw[5] ^= 1;
+             })
+             == "bad_signature");
+  BOOST_TEST(refusal([](auto& altered_certificate) { altered_certificate.block = other_block; })
+             == "bad_signature");
+  BOOST_TEST(refusal([](auto& altered_certificate) { altered_certificate.view = 10; })
+             == "bad_signature");
+  BOOST_TEST(
+      refusal([](auto& altered_certificate) { altered_certificate.kind = item_kind::finalize; })
+      == "bad_signature");
+  BOOST_TEST(
+      refusal([](auto& altered_certificate) { altered_certificate.kind = item_kind::nullify; })
+      == "malformed");
+  BOOST_TEST(refusal([](auto& altered_certificate) { altered_certificate.block = {}; })
+             == "malformed");
   for (const auto kind : {item_kind::batch, item_kind::proposal, item_kind::attestation})
-    BOOST_TEST(refusal([&](auto& x) { x.kind = kind; }) == "malformed");
+    BOOST_TEST(refusal([&](auto& altered_certificate) { altered_certificate.kind = kind; })
+               == "malformed");
 }
 
 BOOST_AUTO_TEST_CASE(two_items_that_an_honest_node_never_signs_both_contradict) {
@@ -683,8 +716,9 @@ BOOST_AUTO_TEST_CASE(an_execution_keeps_its_digest_when_rows_are_erased) {
     change(other);
     return execution_digest(other) != before;
   };
-  BOOST_TEST(differs(
-      [](auto& x) { x.changes[0].migration = std::make_shared<const migration_facts>(); }));
+  BOOST_TEST(differs([](auto& altered_execution) {
+    altered_execution.changes[0].migration = std::make_shared<const migration_facts>();
+  }));
   auto with_events = execution;
   with_events.receipts = {
       {.id = {}, .detail = "d", .events = {{"paid", {{"to", "a secret"}}}}}};
@@ -723,12 +757,18 @@ BOOST_AUTO_TEST_CASE(a_batch_with_an_impossible_position_is_refused) {
     return refusal_of(x);
   };
   BOOST_TEST(refusal([](auto&) {}) == "accepted");
-  BOOST_TEST(refusal([](auto& x) { x.lane = limits::max_members - 1; }) == "accepted");
-  BOOST_TEST(refusal([](auto& x) { x.lane = limits::max_members; }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { x.seq = 0; }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { x.parent = some_block; }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { x.seq = 2; }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { x.seq = 2, x.parent = some_block; }) == "accepted");
+  BOOST_TEST(refusal([](auto& altered_batch) { altered_batch.lane = limits::max_members - 1; })
+             == "accepted");
+  BOOST_TEST(refusal([](auto& altered_batch) { altered_batch.lane = limits::max_members; })
+             == "malformed");
+  BOOST_TEST(refusal([](auto& altered_batch) { altered_batch.seq = 0; }) == "malformed");
+  BOOST_TEST(refusal([](auto& altered_batch) { altered_batch.parent = some_block; })
+             == "malformed");
+  BOOST_TEST(refusal([](auto& altered_batch) { altered_batch.seq = 2; }) == "malformed");
+  BOOST_TEST(refusal([](auto& altered_batch) {
+               altered_batch.seq = 2, altered_batch.parent = some_block;
+             })
+             == "accepted");
 }
 
 BOOST_AUTO_TEST_CASE(a_batch_over_a_limit_is_refused) {
@@ -766,14 +806,21 @@ BOOST_AUTO_TEST_CASE(a_block_with_an_impossible_position_or_cut_is_refused) {
     return refusal_of(x);
   };
   BOOST_TEST(refusal([](auto&) {}) == "accepted");
-  BOOST_TEST(refusal([](auto& x) { x.cut.clear(); }) == "accepted");
-  BOOST_TEST(refusal([](auto& x) { x.view = 0; }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { x.height = 0; }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { x.parent_view = 1; }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { x.cut[0].seq = 0; }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { x.cut[1].lane = 0; }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { std::swap(x.cut[0], x.cut[1]); }) == "malformed");
-  BOOST_TEST(refusal([](auto& x) { x.cut[1].lane = limits::max_members; }) == "malformed");
+  BOOST_TEST(refusal([](auto& altered_block) { altered_block.cut.clear(); }) == "accepted");
+  BOOST_TEST(refusal([](auto& altered_block) { altered_block.view = 0; }) == "malformed");
+  BOOST_TEST(refusal([](auto& altered_block) { altered_block.height = 0; }) == "malformed");
+  BOOST_TEST(refusal([](auto& altered_block) { altered_block.parent_view = 1; })
+             == "malformed");
+  BOOST_TEST(refusal([](auto& altered_block) { altered_block.cut[0].seq = 0; }) == "malformed");
+  BOOST_TEST(refusal([](auto& altered_block) { altered_block.cut[1].lane = 0; })
+             == "malformed");
+  BOOST_TEST(refusal([](auto& altered_block) {
+               std::swap(altered_block.cut[0], altered_block.cut[1]);
+             })
+             == "malformed");
+  BOOST_TEST(
+      refusal([](auto& altered_block) { altered_block.cut[1].lane = limits::max_members; })
+      == "malformed");
 }
 
 BOOST_AUTO_TEST_CASE(a_block_over_a_limit_is_refused) {
@@ -932,14 +979,19 @@ BOOST_AUTO_TEST_CASE(s29_a_changed_or_missing_handover_is_refused) {
     return !read && read.error().context.starts_with("line 2: ");
   };
   BOOST_TEST(!refused([](handover&) {}));
-  BOOST_TEST(refused([&](handover& x) { x = mesh.all[2]; }));
-  BOOST_TEST(refused([&](handover& x) { x = thief.all[1]; }));
-  BOOST_TEST(refused([&](handover& x) { x.next = thief.all[1].next; }));
-  BOOST_TEST(refused([&](handover& x) {
-    x = {thief.all[1].next, {thief.all[1].proof.blocks, x.proof.finalization}};
+  BOOST_TEST(refused([&](handover& altered_handover) { altered_handover = mesh.all[2]; }));
+  BOOST_TEST(refused([&](handover& altered_handover) { altered_handover = thief.all[1]; }));
+  BOOST_TEST(
+      refused([&](handover& altered_handover) { altered_handover.next = thief.all[1].next; }));
+  BOOST_TEST(refused([&](handover& altered_handover) {
+    altered_handover = {thief.all[1].next,
+                        {thief.all[1].proof.blocks, altered_handover.proof.finalization}};
   }));
-  BOOST_TEST(refused([](handover& x) { x.proof.finalization.votes.pop_back(); }));
-  BOOST_TEST(refused([](handover& x) { x.proof.blocks.clear(); }));
+  BOOST_TEST(refused([](handover& altered_handover) {
+    altered_handover.proof.finalization.votes.pop_back();
+  }));
+  BOOST_TEST(
+      refused([](handover& altered_handover) { altered_handover.proof.blocks.clear(); }));
 }
 
 BOOST_AUTO_TEST_CASE(s29_each_epoch_must_end_with_its_trusted_block) {

@@ -128,8 +128,9 @@ BOOST_AUTO_TEST_CASE(headers_after_a_cut_list_the_later_batches_of_every_lane) {
   const std::vector<lane_tip> cut{first[2]->tip(), second[3]->tip()};
   const auto headers = open_store(home / "batches")->headers_after(cut);
   require_ok(headers);
-  const auto expected = [](const batch_ptr& x) {
-    return batch_header{x->tip(), x->content.parent, x->body.size(), 1, x->signed_by};
+  const auto expected = [](const batch_ptr& stored_batch) {
+    return batch_header{stored_batch->tip(), stored_batch->content.parent,
+                        stored_batch->body.size(), 1, stored_batch->signed_by};
   };
   const std::vector<batch_header> beyond{expected(first[3]), expected(first[4]),
                                          expected(third[0]), expected(third[1])};

@@ -238,9 +238,9 @@ BOOST_AUTO_TEST_CASE(a_write_to_a_full_disk_fails_and_leaves_no_data) {
         (*store)->write([](auto& t) { t.put(0, as_bytes("small"), as_bytes("1")); });
     const auto kept =
         (*store)->read([](const auto& t) { return t.get(0, as_bytes("kept")).has_value(); });
-    const auto names_the_disk = [](const result<void>& x) {
-      return !x && x.error().code == errc::storage
-             && x.error().context.find("the disk is full") != std::string::npos;
+    const auto names_the_disk = [](const result<void>& attempt) {
+      return !attempt && attempt.error().code == errc::storage
+             && attempt.error().context.find("the disk is full") != std::string::npos;
     };
     const bool good = names_the_disk(failed) && names_the_disk(after)
                       && names_the_disk((*store)->sync()) && kept && *kept;

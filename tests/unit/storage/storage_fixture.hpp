@@ -213,16 +213,16 @@ inline int flip_byte_of(const fs::path& file, std::string_view pattern, std::siz
 }
 
 template <class T>
-bool is_error(const result<T>& x, errc code) {
-  if (x) return false;
-  BOOST_TEST_MESSAGE("  says: " << x.error().context);
-  return x.error().code == code;
+bool is_error(const result<T>& attempt, errc code) {
+  if (attempt) return false;
+  BOOST_TEST_MESSAGE("  says: " << attempt.error().context);
+  return attempt.error().code == code;
 }
 
 template <class T>
-void require_ok(const result<T>& x) {
-  const std::string why = x.has_value() ? "" : x.error().context;
-  BOOST_REQUIRE_MESSAGE(x.has_value(), why);
+void require_ok(const result<T>& attempt) {
+  const std::string why = attempt.has_value() ? "" : attempt.error().context;
+  BOOST_REQUIRE_MESSAGE(attempt.has_value(), why);
 }
 
 /// Of the newest rows of a table.
@@ -234,8 +234,8 @@ inline digest table_digest(const ledger& store, std::string_view table) {
 }
 
 template <class T>
-bool fails_with(const result<T>& x, std::string_view part) {
-  return !x && x.error().context.find(part) != std::string::npos;
+bool fails_with(const result<T>& attempt, std::string_view part) {
+  return !attempt && attempt.error().context.find(part) != std::string::npos;
 }
 
 } // namespace tallymesh::storage::testing

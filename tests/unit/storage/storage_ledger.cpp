@@ -101,8 +101,8 @@ BOOST_AUTO_TEST_CASE(only_what_follows_the_head_is_appended) {
   const auto three = script.next({{"a.t", "k", "x"}});
   const auto other_one = fork.next({{"a.t", "k", "other"}});
   const auto other_two = fork.next({});
-  const auto refused = [&](const ledger_commit& x) {
-    return is_error(store->append({&x, 1}), errc::conflict);
+  const auto refused = [&](const ledger_commit& next_commit) {
+    return is_error(store->append({&next_commit, 1}), errc::conflict);
   };
 
   BOOST_TEST(refused(two));

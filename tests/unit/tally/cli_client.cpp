@@ -21,9 +21,11 @@ node_digest at(const std::string& node, std::uint64_t height, const std::string&
   return {node, {}, height, execution, {{"divisions.cities", {cities, digest}}}};
 }
 
-std::string all(const node_comparison& x) {
-  std::string out = x.identical ? "identical" : x.complete ? "different" : "not compared";
-  for (const auto& each : x.differences)
+std::string all(const node_comparison& comparison) {
+  std::string out = comparison.identical  ? "identical"
+                    : comparison.complete ? "different"
+                                          : "not compared";
+  for (const auto& each : comparison.differences)
     out += "|" + each;
   return out;
 }

@@ -22,14 +22,15 @@ struct four_nodes : signing_mesh {
   }
 
   /// The row that a node has stored on the chain.
-  json::value row(std::uint8_t node, const certified_table& x) const {
+  json::value row(std::uint8_t node, const certified_table& certified) const {
     const auto keys = signer(node, node);
     return {{"id", "1"},
             {"by", name_of(node)},
-            {"records", x.records},
-            {"content", x.content.hex()},
-            {"digests", json::serialize(json::object{{"salt_digest", x.salt_digest.hex()}})},
-            {"signature", to_hex(attest(keys, x).signed_by.raw)}};
+            {"records", certified.records},
+            {"content", certified.content.hex()},
+            {"digests",
+             json::serialize(json::object{{"salt_digest", certified.salt_digest.hex()}})},
+            {"signature", to_hex(attest(keys, certified).signed_by.raw)}};
   }
   std::string certificate(const std::vector<std::uint8_t>& nodes) const {
     std::vector<json::value> rows;
@@ -100,16 +101,24 @@ BOOST_AUTO_TEST_CASE(forged_certificates_are_refused) {
     return file["nodes"].get_array();
   };
   BOOST_TEST(refusal_after([](auto&) {}) == "accepted");
-  BOOST_TEST(refusal_after([&](auto& x) { nodes(x)[1] = nodes(x)[0]; }) == "malformed");
-  BOOST_TEST(refusal_after([&](auto& x) { nodes(x).push_back(nodes(x)[3]); }) == "malformed");
-  BOOST_TEST(refusal_after([&](auto& x) { nodes(x)[1].get_object()["node"] = "a"; })
+  BOOST_TEST(refusal_after([&](auto& document) { nodes(document)[1] = nodes(document)[0]; })
              == "malformed");
-  BOOST_TEST(refusal_after([&](auto& x) { nodes(x)[3].get_object()["node"] = "moon"; })
+  BOOST_TEST(
+      refusal_after([&](auto& document) { nodes(document).push_back(nodes(document)[3]); })
+      == "malformed");
+  BOOST_TEST(
+      refusal_after([&](auto& document) { nodes(document)[1].get_object()["node"] = "a"; })
+      == "malformed");
+  BOOST_TEST(
+      refusal_after([&](auto& document) { nodes(document)[3].get_object()["node"] = "moon"; })
+      == "conflict");
+  BOOST_TEST(refusal_after([](auto& document) { document["height"] = 16; }) == "bad_signature");
+  BOOST_TEST(refusal_after([](auto& document) { document["table"] = "shop.notes"; })
+             == "bad_signature");
+  BOOST_TEST(refusal_after([](auto& document) { document["chain"] = digest{}.hex(); })
              == "conflict");
-  BOOST_TEST(refusal_after([](auto& x) { x["height"] = 16; }) == "bad_signature");
-  BOOST_TEST(refusal_after([](auto& x) { x["table"] = "shop.notes"; }) == "bad_signature");
-  BOOST_TEST(refusal_after([](auto& x) { x["chain"] = digest{}.hex(); }) == "conflict");
-  BOOST_TEST(refusal_after([](auto& x) { x["missing"] = json::array{"a"}; }) == "malformed");
+  BOOST_TEST(refusal_after([](auto& document) { document["missing"] = json::array{"a"}; })
+             == "malformed");
   // The same nodes in another mesh, whose chain the file then claims to be ours.
   auto other = *this;
   other.mesh.chain.raw[0] = 8;
@@ -192,7 +201,8 @@ BOOST_AUTO_TEST_CASE(handovers_prove_the_voters_of_a_later_epoch) {
   add_to_list(4);
   BOOST_TEST(check_consistency(certificate({0, 1, 2, 4}), anchor()).value().is_quorum());
   BOOST_TEST(!check_consistency(certificate({0, 1, 2}), anchor()).value().is_quorum());
-  BOOST_TEST(refusal_after([](auto& x) { x["members"].at("handovers") = ""; }) == "malformed");
+  BOOST_TEST(refusal_after([](auto& document) { document["members"].at("handovers") = ""; })
+             == "malformed");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

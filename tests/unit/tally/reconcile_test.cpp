@@ -10,7 +10,9 @@
 #include <boost/test/unit_test.hpp>
 
 namespace tallymesh::tally {
-static std::ostream& operator<<(std::ostream& out, cause x) { return out << to_string(x); }
+static std::ostream& operator<<(std::ostream& out, cause difference_cause) {
+  return out << to_string(difference_cause);
+}
 } // namespace tallymesh::tally
 
 namespace reconcile_tests {

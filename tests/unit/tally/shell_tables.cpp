@@ -10,8 +10,8 @@ using namespace tallymesh::tally;
 
 namespace {
 
-bytes text(std::string_view x) {
-  const auto raw = as_bytes(x);
+bytes text(std::string_view characters) {
+  const auto raw = as_bytes(characters);
   return {raw.begin(), raw.end()};
 }
 

@@ -40,22 +40,22 @@ std::vector<node_facts> good_mesh() {
   return out;
 }
 
-void absent(node_facts& x, process_state process, std::string last = "") {
-  const auto name = x.name;
-  x = {};
-  x.name = name;
-  x.trouble = "refused";
-  x.process = process;
-  x.last_log_line = std::move(last);
+void absent(node_facts& target_node, process_state process, std::string last = "") {
+  const auto name = target_node.name;
+  target_node = {};
+  target_node.name = name;
+  target_node.trouble = "refused";
+  target_node.process = process;
+  target_node.last_log_line = std::move(last);
 }
 
-void refuse_key(node_facts& x) {
-  absent(x, process_state::absent); // a service has no pid file
-  x.refuses_key = true;
+void refuse_key(node_facts& target_node) {
+  absent(target_node, process_state::absent); // a service has no pid file
+  target_node.refuses_key = true;
 }
 
-bool reports(const diagnosis& x, const std::string& node, const std::string& text) {
-  for (const auto& each : x.findings)
+bool reports(const diagnosis& diagnosed, const std::string& node, const std::string& text) {
+  for (const auto& each : diagnosed.findings)
     if (each.node == node && each.summary.find(text) != std::string::npos) return true;
   return false;
 }
@@ -407,9 +407,9 @@ const std::vector<column> columns{{"actor"}, {"n", true}, {"last exit"}};
 const std::vector<std::vector<cell>> rows{{"mempool", "1", "the disk said no"},
                                           {"hub", "22", ""}};
 
-std::size_t widest(const fitted_table& x) {
+std::size_t widest(const fitted_table& fitted) {
   std::ostringstream out;
-  print_table(out, x.columns, x.rows);
+  print_table(out, fitted.columns, fitted.rows);
   std::istringstream lines(out.str());
   std::size_t max_count = 0;
   for (std::string line; std::getline(lines, line);)
