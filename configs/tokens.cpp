@@ -340,6 +340,8 @@ result<std::string> renew_token(const std::filesystem::path& tokens_file,
   TALLYMESH_TRY(const auto before, valid ? read_bounded(file) : result<std::string>(""));
   auto [text, former, removed] = without_account(before, account);
   if (renewer == renewed_by::owner) {
+    // The owner must not extend its own access, so the new token ends no later than the old
+    // ones. `former` is their last day, and is missing only if the account has no token.
     if (!former)
       return make_error(errc::forbidden, std::string(account) + " has no token any more");
     last_day = std::min(last_day.value_or(never), *former);

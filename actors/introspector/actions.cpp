@@ -24,6 +24,7 @@ static void end_actor(const requester& requester, const std::string& name, bool 
   if (name == "node")
     return requester.refuse("the supervisor ends only with the process: use `tally down`");
   const auto& children = self->state.context->children;
+  // A restart of an actor that is switched off asks the supervisor to switch it on again.
   const bool switches_on = child->is_switched_off && !at_once;
   if (switches_on && child->alive)
     return requester.refuse(name + " hangs and cannot be ended; restart tallyd");

@@ -154,6 +154,8 @@ private:
                            ? result<std::optional<std::string_view>>(std::nullopt)
                            : head_.find(mapping_.content);
     if (!inner) return refuse(answer_code::bad_body, inner.error().context);
+    // The mapping names no element for the content, or that element is missing or empty. The
+    // arguments are then looked up in the message itself.
     if (!*inner || (**inner).empty()) return write_operation(head_);
     const auto root = read_inner_document(**inner);
     if (!root)

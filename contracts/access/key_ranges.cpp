@@ -55,6 +55,7 @@ std::optional<key_range> key_ranges::range_from(bytes_view key) const {
     return keys_with(std::move(prefix));
   }
   const auto end = keys_with(first).to;
+  // An empty end means that the range has no upper bound, so no later first field exists.
   return end.empty() ? std::nullopt : std::optional(key_range{end, end});
 }
 

@@ -282,6 +282,8 @@ bool visible_rows::concerns_reader(const value_map& row) const {
   if (name == erasure::copies_table)
     return text_in(row, "party") == reader_.party && text_in(row, "account") == reader_.account;
   if (name == reconciliation::signatures_table) {
+    // The account that has ordered a certificate counts as the author of its signatures. It has
+    // created the row of the certificate, which has the same id.
     const auto& orders = *rights_.rules.find_table(reconciliation::certificates_table);
     const auto key = key_of(orders, {text_in(row, "id")});
     const auto created =
@@ -307,6 +309,8 @@ bool visible_rows::concerns_reader(const value_map& row) const {
     // Attached values are erased with a row of the table that their key begins with.
     const auto parts = decode_key(*subject, subject->key, *key->as<bytes>());
     subject = parts ? rights_.rules.find_table(parts->front().to_text()) : nullptr;
+    // The attachment has only a digest of that row's key, so rights by key or as author cannot
+    // be tested. Only a reader of the whole table remains.
     key = nullptr;
   }
   if (subject == nullptr) return false;

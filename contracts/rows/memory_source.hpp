@@ -1,4 +1,5 @@
-// Tables in memory, for tests and for `tally contract test`. One thread.
+// Tables in memory, for tests and for `tally contract test`. A node also uses them to find the
+// contracts in force after a block that is not stored yet. One thread.
 #pragma once
 
 #include "contracts/model/by_name.hpp"

@@ -47,6 +47,8 @@ bool is_bare_reference(const text::xml_element& element) {
 /// optional field, or drop a condition.
 result<void> check_references(const message& received, const text::xml_element& parent) {
   for (const auto& each : parent.children) {
+    // `target` follows one reference. Its result is still a reference if the id is unknown, or
+    // if the element with that id only refers to another one.
     if (is_bare_reference(received.target(each)))
       return make_error(errc::malformed, "the element " + each.name.substr(0, 64)
                                              + " refers to no value in the Body");
@@ -155,6 +157,8 @@ std::optional<operation_id> message::id() const {
 }
 
 bool uses_1_2(const request& request) {
+  // This searches the bytes instead of the parsed envelope, because a request that is refused
+  // or cannot be parsed needs a fault in its version, too.
   return request.content_type.starts_with("application/soap+xml")
          || request.body.find(envelope_1_2) != request.body.npos;
 }

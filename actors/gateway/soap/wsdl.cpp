@@ -221,7 +221,10 @@ private:
       write_field(table.fields[number], presence::required, table.labels);
   }
 
+  /// `key_is_beside`: the fields of the key are siblings of these elements, as in a delete. If
+  /// a field has the name of one of them, the element means that field, so we leave ours out.
   void write_expect(const contracts::table& table, bool key_is_beside) {
+    // A condition needs the right to read, which nobody has in this table.
     if (table.readers.empty()) return;
     if (!key_is_beside || table.find_field(expect_element) == nullptr)
       write_element(expect_element, "tns:Expect_" + table.name, occurs::optional);
@@ -292,6 +295,8 @@ private:
     write_type(row, write_content, &table.labels);
     if (table.readers.empty()) return;
     write_type("Expect_" + table.name, [&] {
+      // A condition names only the fields that it tests, so each can be left out. For an
+      // optional field, nil expects that it has no value.
       for (const auto* each : in_declared_order(table.fields))
         write_field(*each, each->optional ? presence::nillable : presence::optional, {});
     });

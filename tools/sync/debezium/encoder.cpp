@@ -91,7 +91,7 @@ bytes units_bytes(contracts::int128 units) {
   return raw;
 }
 
-/// The value as JSON, in the encoding of `types_of`. Empty if it is no value of the field.
+/// The value as JSON, in the encoding of `types_of`. Empty if it cannot be written in that.
 std::string literal_of(const contracts::field& field, const value& content) {
   const auto text = content.to_text();
   if (!unreadable_cause(content).empty()) return {};
@@ -122,8 +122,10 @@ std::string literal_of(const contracts::field& field, const value& content) {
   }
   case field_kind::float32:
   case field_kind::float64:
-    if (text == "-0") return "-0.0";             // an integer has no sign of zero
-    return contracts::is_json(text) ? text : ""; // JsonConverter would read "NaN" as 0
+    // A reader of JSON takes -0 for an integer, which has no negative zero. So we write it with
+    // a fraction. We leave out NaN and the infinities; JsonConverter would read "NaN" as 0.
+    if (text == "-0") return "-0.0";
+    return contracts::is_json(text) ? text : "";
   default:
     return text::json_quoted(text);
   }

@@ -21,8 +21,9 @@ public:
           std::vector<const contracts::field*> fields);
 
   std::string key_of(const value_map& row) const;
-  /// `operation`: r, c, u or d. A row can be null. A value that is encrypted, of an earlier
-  /// type, NaN or infinite becomes null, and `source.omitted` names its field.
+  /// `operation`: r, c, u or d. A row can be null. A value that is encrypted, NaN or infinite
+  /// becomes null, and `source.omitted` names its field. So does a value of an earlier type
+  /// that does not fit the present encoding; a string takes the text of any value.
   std::string event_of(char operation, const value_map* before, const value_map* after,
                        const event_origin& origin) const;
 

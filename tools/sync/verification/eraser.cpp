@@ -76,6 +76,8 @@ result<bool> eraser::advance(std::chrono::milliseconds time) {
       purged.push_back(row);
     else if (!row.problem.empty() || before != std::tie(row.stage, row.local_key, row.problem))
       TALLYMESH_CHECK(rows_.save(row));
+    // An order that still has the same problem waits for a person, so another pass would not
+    // help it. Any other order has moved on, or can do so by itself.
     has_work = has_work || row.problem.empty() || row.problem != std::get<2>(before);
     if (std::chrono::steady_clock::now() > deadline) break;
   }
@@ -120,6 +122,8 @@ result<bool> eraser::examine(erased_row& row, const sync_state& state) {
     if (trail.state == finding::unsettled) return false;
     return binding == nullptr || stays(row, kept, "its table has no key");
   }
+  // Unsent changes can have moved the row, and they get no outcome while nothing can be sent.
+  // So the order waits.
   if (binding->settings.sends() && !plan_.can_send) return false;
   // Until the applier has passed the order, it can still write the values again. Its position
   // counts too, because tally_history follows that.
@@ -182,6 +186,9 @@ result<bool> eraser::examine_mirror(erased_row& row, const table_binding& bindin
   TALLYMESH_TRY(const auto where, rows_.locate(row, binding));
   // If `locate` has found a new key, the row must be read there, which the next call does.
   if (row.local_key != seen.key) return false;
+  // If the chain has another row under this key, the local one normally is that row, and stays.
+  // But a mirror that keeps the rows of lost blocks gets only erasures, so it can still have
+  // the erased row. We purge it then, unless the order is for an earlier key.
   if (where == whereabouts::elsewhere && (!plan_.keeps_lost_rows || row.scope.is_earlier_key))
     return true;
   return purge_table(row, binding, seen);
@@ -368,7 +375,8 @@ result<bool> eraser::purge_table(erased_row& row, const table_binding& binding,
     if (written.violations.empty()) return is_written;
     const auto& found = written.violations.begin()->second;
     if (found.cause == applying::violation::kind::locked) return false;
-    // A delete could cascade into rows that are not shared.
+    // Other rows refer to the row, and a delete could cascade into rows that are not shared. So
+    // we try again, and only clear its values.
     if (found.is_referenced() && write.action == row_write::kind::erase)
       write.action = row_write::kind::clear;
     else // the message of a constraint can quote the values
@@ -435,8 +443,8 @@ result<void> eraser::purge_records(const erased_row& row) {
 /// SQLite overwrites what we delete, but its write-ahead log has the earlier pages. False if a
 /// reader still needs them.
 result<bool> eraser::purge_old_pages() {
-  // SQLite's triggers keep old rows in tally_replaced. In other databases, both sections are
-  // empty.
+  // SQLite's triggers keep old rows in tally_replaced; with a log, no trigger fills that table.
+  // For the other databases, the SQL of both statements below is empty.
   if (!plan_.reads_log()) TALLYMESH_CHECK(ours_.execute("forget_trigger_values"));
   if (ours_.sql().fill("forget_old_pages").empty()) return true;
   const auto done = ours_.select("forget_old_pages");
@@ -483,7 +491,9 @@ result<void> eraser::confirm(copy_registration& copy) {
   if (std::ranges::count(results, erasure_outcome::kept, &erasure_result::outcome) > 0)
     TALLYMESH_CHECK(purge_old_pages());
   TALLYMESH_CHECK(copy.confirm(chain_, results));
-  // The orders of a block that is newer than `awaited` are all still open.
+  // We forget the orders that have ended and whose operation is not among the unconfirmed. An
+  // order of a block that is newer than `awaited` is not among them either. But it is still
+  // open, so it is not forgotten before its confirmation.
   std::vector<std::uint64_t> finished;
   for (const auto& row : rows) {
     if (row.position && unconfirmed.contains({row.height, *row.position})) continue;

@@ -155,6 +155,9 @@ result<std::unique_ptr<connection>> connect_sqlite(std::string_view settings) {
 result<std::unique_ptr<session>> open_sqlite(std::string_view settings) {
   TALLYMESH_TRY(auto file, sqlite_file(settings, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE,
                                        /*lock_timeout_ms=*/2000));
+  // A session of SQLite fires no triggers and checks no foreign keys (session.hpp). So the
+  // application's triggers do not act on the changes that `tally sync` applies (R2.1). These
+  // settings concern only this connection, so the application's own writes are still captured.
   sqlite3_db_config(file.get(), SQLITE_DBCONFIG_ENABLE_TRIGGER, 0, nullptr);
   sqlite3_db_config(file.get(), SQLITE_DBCONFIG_ENABLE_FKEY, 0, nullptr);
   std::unique_ptr<session> opened = std::make_unique<sqlite_session>(std::move(file));

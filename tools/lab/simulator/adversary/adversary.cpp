@@ -461,6 +461,8 @@ void adversary::learn(const certificate& certificate) {
       || !verify(certificate, home_.nodes, members_.begin()->second.keys))
     return;
   of_kind->emplace(certificate.view, certificate);
+  // The frontier never goes back, so a certificate of an earlier view leaves it as it is, even
+  // a finalization.
   if (certificate.view >= frontier_ || certificate.kind == item_kind::finalize)
     frontier_ = std::max(frontier_, certificate.view + 1);
   react_to(certificate);

@@ -300,6 +300,8 @@ void print_chain_deletes(const settings& file, const status& now) {
                    "deleted on the chain, but other rows depend on them:");
   const auto count = now.count(inbox_status::paused) + now.count(inbox_status::referenced);
   std::vector<advice> commands;
+  // A retry passes over the deletes that are beyond retry. A discard passes over erased rows,
+  // unless they are emptied; for these, the same command is offered with another explanation.
   if (count > now.referenced.beyond_retry) commands.push_back(advice::confirm_chain_deletes);
   if (now.referenced.emptied > 0)
     commands.push_back(advice::discard_erased_deletes);

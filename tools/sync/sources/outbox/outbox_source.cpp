@@ -41,9 +41,11 @@ public:
 
   result<void> maintain() override {
     TALLYMESH_CHECK(sender_.detect_truncates());
-    // An entry that this source has finished stays for at least 30 seconds. A new source
-    // removes the earlier ones at once, or `run --once` never would. Comparisons rely only on
-    // this: no entry goes that is at or above the height of the newest that is done.
+    // We remove only entries below a height that we read at least 30 seconds ago, so an entry
+    // that this source has finished stays that long. The first call uses the height from the
+    // opening of the source, or `run --once` would never remove anything. Comparisons do not
+    // rely on the delay. They need only that the newest finished entry stays, with all at or
+    // above its height (see `height_to_compare`).
     if (const auto now = std::chrono::steady_clock::now(); now >= next_settling_) {
       next_settling_ = now + std::chrono::seconds(30);
       settled_height_ = newest_height_;
