@@ -103,6 +103,8 @@ bool archiver::end_outage() {
 /// names of the objects. Notes the segments that must be checked or moved.
 bool archiver::survey() {
   if (now_ms_ < next_survey_ms_) return false;
+  // The first survey must fill `known_` before it calls `prepare`, which needs that to notice a
+  // vanished directory. Later surveys call it at once, to fail cheaply.
   if (archive_.remote && !known_.empty()) prepare();
   const auto end = or_fail(ledger_.catalogue.archived_through());
   const auto local = or_fail(archive_.local->list(""));
@@ -264,8 +266,8 @@ bool archiver::replace_missing() {
 }
 
 /// S41.6: replaces `missing`, or its first part, by an entry that is given up. All live records
-/// of these blocks and their batches go, too. The node counts the blocks as lacking from now
-/// on, so no erasure could find what stayed of them.
+/// of these blocks and their batches are deleted, too. The node counts the blocks as lacking
+/// from now on, so a record that stayed would escape all later erasures.
 void archiver::drop(const segment& missing, const given_up_blocks& lost) {
   // If the file system of the archive is not mounted, its segments only seem to be lost. This
   // fails then, before we throw their keys away.
@@ -321,6 +323,7 @@ void archiver::drop(const segment& missing, const given_up_blocks& lost) {
   known_.erase(missing.last);
   if (rest && rest->has_object()) known_[rest->last] = {rest->name, 0, rest->first};
   to_move_.erase(missing.last);
+  // The present round of updates may include the dropped segment, so a new round must begin.
   to_update_.clear();
   dropped_.insert({entry.first, entry.last});
   wanted_ = {};

@@ -17,11 +17,11 @@
 // - Given up: the voters have decided that no node needs these blocks (S41.6).
 //
 // Invariant: a live record is deleted only when the catalogue names an object that has the same
-// content and was read back, or when its block is given up. The exception is the batch of a
-// fork that no block has ordered, which is deleted without a copy. Suppose that the archiver
-// copies an execution, an erasure then edits the live record, and the archiver deletes that
-// record. The erased row would be back. So it deletes only records that have not changed since
-// it copied them.
+// content and was read back, or when its block is given up. Suppose that the archiver copies an
+// execution, an erasure then edits the live record, and the archiver deletes that record. The
+// erased row would be back. So it deletes only records that have not changed since it copied
+// them. The one exception to the invariant is the batch of a fork that no block has ordered,
+// which is deleted without a copy.
 #pragma once
 
 #include "messages/protocol/wire.hpp"

@@ -253,7 +253,9 @@ std::string personal_data_in(const column_profile& profile) {
   const auto is_most = [&](std::size_t count) { return 2 * count > profile.values; };
   if (is_most(profile.phone_numbers)) return "phone numbers";
   if (is_most(profile.identity_numbers)) return "identity numbers";
-  if (profile.values > 0 && !is_most(profile.long_numbers)) return {}; // such as phone_model
+  // The name counts only if the column is empty or most values have five digits or more.
+  // Otherwise a column such as phone_model would look personal.
+  if (profile.values > 0 && !is_most(profile.long_numbers)) return {};
   return personal_data_named(profile.name);
 }
 

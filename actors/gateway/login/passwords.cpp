@@ -124,6 +124,8 @@ result<void> password_store::invite(const invitation_terms& terms, std::string_v
     return entry.second.inviter == terms.account && entry.second.is_by_session;
   });
   TALLYMESH_CHECK(erase(terms.account));
+  // Hosted parties can invite only while the whole store is less than half full, so that they
+  // leave room for the node's own accounts. The entry that was just removed does not count.
   if (passwords_.size() + invitations_.size() >= max_accounts / (terms.is_hosted ? 2 : 1))
     return make_error(
         errc::too_large,

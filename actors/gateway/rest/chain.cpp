@@ -60,7 +60,7 @@ std::optional<api::named<api::row_fields>> vote_arguments_of(const backend& node
       if (const auto* arguments_digest = find(*change.after, "arguments_digest"))
         digests.insert(arguments_digest->to_text());
   if (digests.empty()) return std::nullopt;
-  executed_operations operations(node, std::size_t{8} << 20);
+  executed_operations operations(node, /*max_bytes=*/std::size_t{8} << 20);
   const auto* found = operations.find(trace.receipt);
   if (found == nullptr) return std::nullopt;
   api::named<api::row_fields> vote_arguments;

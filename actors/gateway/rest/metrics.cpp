@@ -149,7 +149,8 @@ static void write_usage(metric_writer& out, const std::vector<node::usage_report
 static void write_syncs(metric_writer& out, const std::vector<node::sync_state>& all) {
   using report = node::sync_state;
   // The backlog of a silent process grows, and nobody counts it. Its last reported numbers
-  // would look healthy, so the metrics that are marked in this way have no sample for it.
+  // would look healthy, so the metrics that pass `grows_unseen` as `needs_report` have no
+  // sample for it.
   constexpr bool grows_unseen = true;
   const auto family = [&](std::string_view name, std::string_view help, auto amount_of,
                           bool needs_report = false) {

@@ -270,6 +270,8 @@ public:
                               || part.kind == uuid || part.kind == contracts::field_kind::json;
       if (has_length) key_characters += length(part);
     }
+    // The chain refuses a key of more than 255 bytes (limits::max_row_key_bytes), so a column
+    // of that size holds each part of a key, whatever its field allows.
     const bool is_short = is_key || (declared.fields.size() <= 24 && field.max <= max_short);
     const auto size = "(" + sql_number(length(field)) + ")";
     switch (field.kind) {
@@ -562,6 +564,8 @@ private:
     // R5.2: the capture relies on the trigger of the outbox. Without it, ours count as missing,
     // so the plan creates all of them again.
     if (guards.empty()) table.triggers.clear();
+    // If the table has none of our triggers, they may have gone along with a renamed table. The
+    // search opens all tables, so it runs only then.
     if (!table.all_triggers.empty()) return {};
     TALLYMESH_TRY(table.all_triggers,
                   first_column_of(session, fill("stray_triggers", arguments)));

@@ -326,6 +326,8 @@ std::string to_toml(const settings& file) {
   if (file.files) return text + files_section(*file.files);
   if (file.kafka) text += kafka_section(*file.kafka);
   if (!file.writes_kafka()) text += database_section(file);
+  // The keys from here to the tables continue [database]. A target of Kafka is written without
+  // that section, so for it they must have their defaults.
   if (!file.is_atomic) text += "atomic = false\n";
   if (file.verify_hours != settings().verify_hours)
     text += "verify_hours = " + std::to_string(file.verify_hours) + "\n";

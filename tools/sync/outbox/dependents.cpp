@@ -9,6 +9,7 @@ result<entry> entry_decoder::decode(const outbox_row& row) const {
                 row.local_table.empty() ? chain.contract_of(row.target) : contract_ptr());
   auto change = decode_entry(row, planned.of_local(row.local_table), contract.get());
   const auto* blocked = planned.blocked_table(row.local_table);
+  // An entry with an operation may have been sent already, so it does not wait for its table.
   if (blocked == nullptr || !blocked->settings.sends() || !change.operation.empty())
     return change;
   change.problem =
@@ -55,6 +56,7 @@ public:
     std::erase_if(share.provides, is_of_other_pass);
     out_.order_.hold(id, share);
     if (is_selected) out_.selected_.insert(id);
+    // Callers select only failed and paused entries, so one that is not paused has failed.
     if (is_selected && status != entry_status::paused) out_.failed_[change.number] = id;
     // Each pass sees the entries again, so they are counted only in the first that has their
     // transaction.
@@ -68,6 +70,8 @@ private:
   }
 
   holds::transaction_id transaction_of(const entry& change) {
+    // An entry that is alone is not grouped by the name of its transaction. It can still be
+    // grouped by its operation below.
     const bool is_alone = change.transaction.empty() || change.is_reversal
                           || (!plan_.is_atomic && !change.is_split) || is_irreversible(change);
     // An entry that was sent belongs to its operation, because an application can use the name

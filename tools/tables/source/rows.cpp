@@ -233,6 +233,8 @@ void row_reader::bind_labels(const row_source& source) {
   };
   for (auto& each : rules_) {
     const auto heading = split_heading(each.rule.column);
+    // Only a datetime has a zone in its heading. For other fields the parentheses belong to the
+    // label, so the whole heading must match.
     const auto* field = field_titled(heading.title);
     if (field == nullptr || field->kind != contracts::field_kind::datetime)
       field = field_titled(each.rule.column);
@@ -431,6 +433,8 @@ input_row row_reader::read(const text::text_row& cells) const {
       continue;
     const auto& target = targets_[i];
     // Without a mapping, the field decides whether an empty cell is missing or an empty text.
+    // So a blank cell is taken as it is, and an empty one then becomes null if its field is
+    // optional. `value` is an error, null or a text.
     auto value = has_blank_cells() && configs::is_blank(cells.cells[column])
                      ? std::optional<std::string>(cells.cells[column])
                      : read_cell(rules_[i], target.kind, cells);
@@ -560,6 +564,7 @@ result<void> write_refused(const row_source& source, const std::vector<refused_r
   if (reader.has_columns()) {
     TALLYMESH_CHECK(copy_rows(reader, refused_by_line, out));
   } else {
+    // `row_reader` does not give out its `json_reader`, so we open the source again.
     TALLYMESH_TRY(auto objects, open_table(source));
     TALLYMESH_CHECK(copy_rows(std::get<json_reader>(objects), refused_by_line, out));
   }

@@ -163,6 +163,8 @@ std::string read_tier(words& words) {
 void parser::read_node(words& words) {
   const auto number = words.node();
   auto& node = script_.parties[number];
+  // `unnamed_nodes` has named the nodes n1, n2 and so on, so another name comes from an earlier
+  // `node` line.
   if (node.name != "n" + std::to_string(number + 1))
     words.fail_here("this node is called " + node.name + " already: leave one name");
   node = {words.new_name(), read_tier(words), number};

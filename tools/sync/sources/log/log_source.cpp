@@ -249,6 +249,7 @@ public:
       TALLYMESH_CHECK(
           local_.change_table(binding->settings.local, table_events::load_finished{}));
     }
+    // L3: these two notes are about a position that the chain had before the repair.
     TALLYMESH_CHECK(
         local_.set_state({{state_key::promoted_at, ""}, {state_key::diverged_at, ""}}));
     return maintain();
@@ -279,6 +280,8 @@ private:
       snapshot_ = {std::move(link)};
     }
     if (snapshot_->rows) return {};
+    // We wait for the answer only the first time, or if there is no slot and so no stream to
+    // read. Otherwise each round would hold up the stream.
     TALLYMESH_TRY(const auto slot,
                   snapshot_->link->end_command(is_new || !has_slot_ ? 1000ms : 0ms));
     if (!slot) return {};
@@ -448,7 +451,9 @@ private:
     return {};
   }
 
-  /// Null if the change is to be ignored. A snapshot will replace those of an unloaded table.
+  /// Null if the change is not sent itself: it is repeated, or its table is not shared, blocked
+  /// or unloaded. A snapshot will replace the changes of an unloaded table. Callers then use
+  /// `yield_blocked`, which yields something only for a blocked table.
   const table_binding* loaded_binding(std::uint32_t oid, log_cursor::change_state state) const {
     const auto* binding = changes_.binding_of(oid);
     return state == log_cursor::change_state::repeated || unloaded_.contains(binding) ? nullptr

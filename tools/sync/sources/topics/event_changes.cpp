@@ -51,10 +51,12 @@ logged_change store_of_event(const table_binding& binding, value_map columns, bo
     put(*change.request.arguments.as<value_map>(), row_id_field, row_id);
     change.key = row_key_of(*binding.declared, {{row_id_field, row_id}}).value();
   }
+  // `store_of` expects a row on the chain if an update lacks a field. But an event can lack one
+  // because it is older than that column. So only a placeholder makes it need that row.
   if (change.is_insert)
     refuse_if_incomplete(binding, change);
   else if (unavailable_column(binding, change.columns).empty())
-    change.request.expect = "not_erased"; // also if it is from before a new column
+    change.request.expect = "not_erased";
   return with_some_key(std::move(change));
 }
 
@@ -88,6 +90,8 @@ void drop_misplaced_values(const table_binding& binding, debezium::event& change
 }
 
 logged_change change_of_blocked_table(const table_binding& binding, const value_map& columns) {
+  // All these changes have one key, which joins them into one group. "!" is not hexadecimal, so
+  // no row has this key.
   logged_change change{.table = &binding.rules,
                        .key = {binding.rules.chain, "!"},
                        .treatment = streaming::treatment::repair};

@@ -18,6 +18,8 @@ struct erase_options {
   std::string table, key, reason, certificate, to;
   std::optional<std::string> anonymise; ///< fields, with commas; empty: all personal ones
   bool only_deleted = false, is_confirmed = false;
+  // This command makes a certificate, so it accepts an epoch with fewer than four voters.
+  // `tally verify` does that only with --allow-few-voters.
   trust_options trust{.allows_few_voters = true};
 };
 
@@ -135,6 +137,7 @@ exit_code run_order(const erase_options& options, const invocation& args) {
   const auto gateway = find_gateway(options.where);
   if (!gateway) return report(gateway.error());
   client::connection client(gateway->target);
+  // --only-deleted removes no present row, so it cannot break a reference.
   const auto referrers = options.only_deleted || options.is_confirmed
                              ? std::vector<referring_rows>()
                              : referrers_of(client, options);
