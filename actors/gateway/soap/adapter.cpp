@@ -51,7 +51,7 @@ result<void> adapter::perform(const call_ptr& handled, const responder& respond)
                 published_.find(context, handled->path[0], handled->find("digest")));
   TALLYMESH_TRY(const auto received, message::read(handled->request));
   TALLYMESH_TRY(const auto translated, translate(received, *contract, *context.rules));
-  const answer_form form{uses_1_2(handled->request), received.is_encoded(),
+  const answer_form form{received.is_1_2(), received.is_encoded(),
                          received.operation().name + "Response", contract};
   if (const auto* name = std::get_if<row_name>(&translated)) {
     TALLYMESH_TRY(const auto required,

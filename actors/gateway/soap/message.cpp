@@ -74,8 +74,11 @@ std::string token_of(const request& request) {
 }
 
 result<message> message::read(const request& request) {
-  // Other sites can make a browser send plain text, with a password that it remembers.
-  if (request.content_type.find("xml") == request.content_type.npos)
+  // A page of another site can make a browser send plain text or a form, with a password that
+  // the browser remembers. For a type of XML, the browser would first ask us (CORS), and we do
+  // not agree. It ignores the parameters of the type for this, so we must ignore them, too.
+  const std::string_view type = request.content_type;
+  if (type.substr(0, type.find(';')).find("xml") == type.npos)
     return make_error(errc::unsupported,
                       "the Content-Type must be text/xml or application/soap+xml");
   message out;
@@ -157,8 +160,8 @@ std::optional<operation_id> message::id() const {
 }
 
 bool uses_1_2(const request& request) {
-  // This searches the bytes instead of the parsed envelope, because a request that is refused
-  // or cannot be parsed needs a fault in its version, too.
+  // This searches the bytes, because a request that cannot be parsed needs a fault in its
+  // version, too.
   return request.content_type.starts_with("application/soap+xml")
          || request.body.find(envelope_1_2) != request.body.npos;
 }

@@ -35,6 +35,7 @@ public:
   const text::xml_element& operation() const { return *operation_; }
   /// The element that `element` refers to, or `element` itself.
   const text::xml_element& target(const text::xml_element& element) const;
+  bool is_1_2() const { return root_.space == envelope_1_2; }
   /// True for rpc/encoded.
   bool is_encoded() const;
   /// From wsa:MessageID: its UUID, or else a hash of its text. None if it is missing or empty.
@@ -52,7 +53,7 @@ private:
   std::map<std::string_view, const text::xml_element*> by_id_;
 };
 
-/// True if the client uses SOAP 1.2.
+/// Guesses whether the client uses SOAP 1.2, for the fault of a request that was refused.
 bool uses_1_2(const request& request);
 
 /// A message in the version of SOAP that the client uses. `write` fills its body.

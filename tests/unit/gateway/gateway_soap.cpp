@@ -175,9 +175,19 @@ BOOST_AUTO_TEST_CASE(faults_name_code_field_and_reason) {
       client.send(envelope("<x/>", "<t:Lock xmlns:t='urn:t' s:mustUnderstand='1'/>"));
   BOOST_TEST(at(client.content(unknown), "faultcode") == "soap:MustUnderstand");
   // A page of another site can send this type in the name of a browser's user.
-  const auto plain = client.send(envelope(store_city_call(changsha)), "", "text/plain");
-  BOOST_TEST(at(client.content(plain), "detail/Refused/code") == "unsupported");
-  BOOST_TEST(client.node.pending_count() == 0u);
+  for (const auto* type : {"text/plain", "text/plain; x=xml"}) {
+    const auto plain = client.send(envelope(store_city_call(changsha)), "", type);
+    BOOST_TEST_REQUIRE(client.node.pending_count() == 0u);
+    BOOST_TEST(at(client.content(plain), "detail/Refused/code") == "unsupported");
+  }
+}
+
+BOOST_AUTO_TEST_CASE(a_receipt_is_in_the_version_of_the_envelope) {
+  soap_client client;
+  const auto unused_namespace = "<t:Note xmlns:t='" + std::string(space_1_2) + "'/>";
+  const auto answer = client.send(envelope(store_city_call(changsha), unused_namespace));
+  client.executed(client.node.make_block());
+  BOOST_TEST(answer.get().content_type == "text/xml; charset=utf-8");
 }
 
 BOOST_AUTO_TEST_CASE(an_operation_that_is_refused_when_executed_is_a_fault) {
