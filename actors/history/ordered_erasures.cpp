@@ -22,7 +22,7 @@ public:
                const execution& result)
       : rules_(rules), tables_(tables), height_(result.height) {
     for (const auto& order : contracts::erasure::orders_in(result))
-      if (!order.is_earlier_key) in_block_[{order.table, order.key}] = order;
+      in_block_[{order.table, order.key}] = order;
   }
 
   /// `index`: of the change in the block.
@@ -44,7 +44,7 @@ private:
   const contracts::table_source& tables_;
   const contracts::overlay empty_overlay_{};
   const block_height height_;
-  std::map<std::pair<std::string, bytes>, erasure> in_block_;
+  std::map<std::pair<std::string, bytes>, erasure> in_block_; ///< the last order for each key
 };
 
 /// Erases the changes, events and results that the orders cover. The operations that caused
