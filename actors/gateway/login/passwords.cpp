@@ -118,19 +118,28 @@ void password_store::cancel_invitations_by(const std::string& inviter) {
 result<void> password_store::invite(const invitation_terms& terms, std::string_view secret,
                                     std::int64_t now_ms) {
   const std::lock_guard lock(mutex_);
+  // `list` hides expired invitations, so nobody could remove them to make room.
+  std::erase_if(invitations_, [&](const auto& entry) {
+    return now_ms >= entry.second.created_ms + invitation_lifetime_ms;
+  });
+  // Hosted parties can add an entry only while the whole store is less than half full, so that
+  // they leave room for the node's own accounts. To replace an entry needs no room.
+  const bool replaces = passwords_.contains(terms.account)
+                        || std::ranges::any_of(invitations_, [&](const auto& entry) {
+                             return entry.second.account == terms.account;
+                           });
+  const auto max_entries = terms.is_hosted ? max_accounts / 2 : max_accounts;
+  if (!replaces && passwords_.size() + invitations_.size() >= max_entries)
+    return make_error(
+        errc::too_large,
+        "a node keeps 10000 passwords and invitations, 5000 with hosted parties; remove "
+        "one with `tally account reset-login`");
   // An invitation ends the sessions of its account. One of them may have been stolen, and have
   // invited others. Tokens stay valid, and so do the invitations that were made with them.
   std::erase_if(invitations_, [&](const auto& entry) {
     return entry.second.inviter == terms.account && entry.second.is_by_session;
   });
   TALLYMESH_CHECK(erase(terms.account));
-  // Hosted parties can invite only while the whole store is less than half full, so that they
-  // leave room for the node's own accounts. The entry that was just removed does not count.
-  if (passwords_.size() + invitations_.size() >= max_accounts / (terms.is_hosted ? 2 : 1))
-    return make_error(
-        errc::too_large,
-        "a node keeps 10000 passwords and invitations, 5000 with hosted parties; remove "
-        "one with `tally account reset-login`");
   invitations_[configs::hash_token(secret)] = {terms, new_totp_key(), now_ms};
   return {};
 }

@@ -105,6 +105,20 @@ BOOST_FIXTURE_TEST_CASE(only_the_newest_invitation_works_and_only_for_a_day, enr
   BOOST_TEST(enrol("third") == "invalid_invitation");
 }
 
+BOOST_FIXTURE_TEST_CASE(a_full_store_still_replaces_entries_and_drops_expired_ones,
+                        enrolled_clerk) {
+  for (std::size_t i = 0; i < password_store::max_accounts / 2; ++i)
+    store->invite({std::to_string(i) + "@hq", "admin@hq"}, std::to_string(i), now_ms).value();
+  const auto invite_hosted = [&](const std::string& account) {
+    return outcome_of(store->invite(
+        {.account = account, .inviter = "admin@hq", .is_hosted = true}, account, now_ms));
+  };
+  BOOST_TEST(invite_hosted("new@hq") == "too_large");
+  BOOST_TEST(invite_hosted(clerk) == "ok");
+  now_ms += password_store::invitation_lifetime_ms;
+  BOOST_TEST(invite_hosted("new@hq") == "ok");
+}
+
 BOOST_FIXTURE_TEST_CASE(an_invitation_ends_when_its_inviter_is_reset, enrolled_clerk) {
   invite("second");
   store->remove("admin@hq").value();
