@@ -163,7 +163,9 @@ std::string text_type(const column_profile& profile, std::vector<std::string>& u
     return "text{max=" + std::to_string(profile.max_length)
            + ", min=" + std::to_string(profile.max_length) + "}";
   constexpr std::size_t min_values_per_choice = 20;
-  if (profile.choices.size() > 1 && profile.choices.size() <= max_choices
+  const bool are_short = std::ranges::all_of(
+      profile.choices, [](const auto& text) { return text.size() <= limits::max_name_bytes; });
+  if (profile.choices.size() > 1 && profile.choices.size() <= max_choices && are_short
       && profile.values >= min_values_per_choice * profile.choices.size()) {
     unsure.push_back(profile.field + ": are these all values that it can have?");
     std::string all;

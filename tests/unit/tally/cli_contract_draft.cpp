@@ -68,6 +68,13 @@ BOOST_AUTO_TEST_CASE(types_key_and_limits_are_proposed_from_the_rows) {
   BOOST_TEST(drafted.asks_about("state: are these all values"));
 }
 
+BOOST_AUTO_TEST_CASE(values_that_are_too_long_for_one_of_get_a_text) {
+  std::string csv = "id,reason\n";
+  for (int i = 0; i < 60; ++i)
+    csv += std::to_string(i) + "," + (i % 2 ? std::string(65, 'z') : "none") + "\n";
+  BOOST_TEST(draft(csv).type("reason").starts_with("text{"));
+}
+
 BOOST_AUTO_TEST_CASE(numbers_and_times_get_their_types_and_a_mapping) {
   const auto drafted =
       draft("id;a;b;c;d;e;f\n"
