@@ -142,7 +142,9 @@ BOOST_AUTO_TEST_CASE(an_error_names_line_and_column_and_says_what_to_write) {
     refuse("every 1s until 9s " + check + " within 5s", until_14s);
     refuse("every 1s " + check + " within 4s", until_14s);
   }
-  refuse("always quiet", "8: quiet cannot hold always: write 'within 60s after heal quiet'");
+  refuse("always quiet", "8: quiet needs idleness: write 'after idle 5s quiet'");
+  refuse("after idle 5s converged",
+         "15: after idle only quiet is checked: write 'within 60s after heal converged'");
   refuse("link * * loss 1", "15: found '1': write a share from 0% to 100%, such as 1%");
   refuse("load leader rate 5/s", "6: a load goes to nodes by name: write n1..n4 or *");
   refuse("load n1 shared rate 5/s",

@@ -32,7 +32,7 @@ private:
   void read_statement(words& words, kind type);
   void read_checks(words& words, statement& into);
   void read_load(words& words, load& into);
-  void read_quality(words& words, line_quality& into, std::optional<duration>* lasting);
+  void read_quality(words& words, line_quality& into, bool may_last);
   act read_act(words& words);
   void read_act_about(words& words, act& into);
   void read_actor(words& line, act& fault);
@@ -211,7 +211,7 @@ void parser::read_statement(words& words, kind type) {
     statement.does.kind = verb::line;
     statement.does.sets.push_back(words.set());
     statement.does.sets.push_back(words.set());
-    read_quality(words, statement.does.quality, nullptr);
+    read_quality(words, statement.does.quality, /*may_last=*/false);
     break;
   case kind::load:
     read_load(words, statement.puts);
@@ -266,17 +266,17 @@ void parser::read_checks(words& words, statement& into) {
                     check::converged, check::all_acked_final, check::quiet}));
     if (words.failed()) return;
     const auto added = into.checks.back();
-    const bool timed =
-        added == check::converged || added == check::all_acked_final || added == check::quiet;
-    if (into.type == kind::always && timed)
-      return words.fail_here(std::string(to_string(into.checks.back()))
-                             + " cannot hold always: write 'within 60s after heal "
-                             + std::string(to_string(into.checks.back())) + "'");
-    if (into.type != kind::after_idle && into.checks.back() == check::quiet)
+    // Each check fits only some kinds of statement, and the error names one that does.
+    const auto name = std::string(to_string(added));
+    const bool is_timed = added == check::converged || added == check::all_acked_final;
+    const auto advice =
+        is_timed ? "write 'within 60s after heal " + name + "'" : "write 'always " + name + "'";
+    if (into.type != kind::after_idle && added == check::quiet)
       return words.fail_here("quiet needs idleness: write 'after idle 5s quiet'");
-    if (into.type == kind::after_idle && into.checks.back() != check::quiet)
-      return words.fail_here("after idle only quiet is checked: write 'always "
-                             + std::string(to_string(into.checks.back())) + "'");
+    if (into.type == kind::always && is_timed)
+      return words.fail_here(name + " cannot hold always: " + advice);
+    if (into.type == kind::after_idle && added != check::quiet)
+      return words.fail_here("after idle only quiet is checked: " + advice);
   } while (words.take(",") || !words.at_end());
 }
 
@@ -303,9 +303,8 @@ void parser::read_load(words& words, load& into) {
                        : "after the rate may stand size, from and until, in this order");
 }
 
-/// `lasting` only says whether a `for` may follow: it is null if not. The caller reads the
-/// `for`.
-void parser::read_quality(words& words, line_quality& into, std::optional<duration>* lasting) {
+/// `may_last`: a `for` may follow, which the caller reads.
+void parser::read_quality(words& words, line_quality& into, bool may_last) {
   bool any = false;
   while (!words.failed() && !words.at_end()) {
     if (words.take("delay"))
@@ -316,7 +315,7 @@ void parser::read_quality(words& words, line_quality& into, std::optional<durati
       into.duplicated_ppm = words.parts_per_million("0.5%");
     else if (words.take("slow"))
       into.bytes_per_s = words.byte_rate("64KiB/s", script_limits::byte_rate);
-    else if (any && lasting && words.next_is("for"))
+    else if (any && may_last && words.next_is("for"))
       break;
     else
       // This word is none of the four, so the call fails with a message that lists them.
@@ -401,7 +400,7 @@ void parser::read_act_about(words& words, act& action) {
   case verb::line:
     action.sets.push_back(words.set());
     action.sets.push_back(words.set());
-    read_quality(words, action.quality, &action.lasting);
+    read_quality(words, action.quality, /*may_last=*/true);
     break;
   case verb::disk:
     read_disk(words, action);
@@ -536,7 +535,7 @@ void parser::read_lasting(words& words, act& action) {
   if (!words.take("for")) return;
   action.lasting = words.time("4s");
   using enum verb;
-  for (const auto each : {start, resume, lose_vote_log, live, converged, quiet, byzantine})
+  for (const auto each : {start, resume, lose_vote_log, byzantine})
     if (action.kind == each)
       words.fail_here(std::string("'") + std::string(to_string(action.kind))
                       + "' is done at once: leave 'for' away");

@@ -48,7 +48,8 @@ std::optional<duration> to_duration(std::string_view text) {
   // Whole units and fractions separately, because an hour times the value would overflow.
   const auto whole = *value / 1'000'000, part = *value % 1'000'000;
   if (whole > script_limits::max_duration.count() / us) return std::nullopt;
-  return duration(whole * us + part * us / 1'000'000);
+  const duration sum(whole * us + part * us / 1'000'000);
+  return sum <= script_limits::max_duration ? std::optional(sum) : std::nullopt;
 }
 
 std::optional<std::uint64_t> to_size(std::string_view text, std::uint64_t max) {
