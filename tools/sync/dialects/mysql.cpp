@@ -474,10 +474,12 @@ private:
   }
   static sql_fragment child_in(const text_row& row) { return table_in(row, "child"); }
 
-  /// MariaDB shows no rules of tables that the user may only read.
+  /// MariaDB shows no rules of tables that the user may only read. From version 12.1 on, keys
+  /// of different tables can have the same name.
   static foreign_key key_in(const text_row& row, const std::vector<text_row>& rules) {
     const auto rule = std::ranges::find_if(rules, [&](const text_row& listed) {
-      return listed["child_schema"] == row["child_schema"] && listed["name"] == row["name"];
+      return listed["child_schema"] == row["child_schema"] && listed["child"] == row["child"]
+             && listed["name"] == row["name"];
     });
     const auto action = [&](std::string_view event) {
       return rule == rules.end() ? foreign_key::action::other : action_named((*rule)[event]);

@@ -74,7 +74,7 @@ where exists (select 1 from information_schema.key_column_usage where table_sche
   and not exists (select 1 from information_schema.table_constraints where table_schema = database())
 
 -- name: foreign_key_rules
-select constraint_schema as child_schema, constraint_name as name, delete_rule as on_delete, update_rule as on_update
+select constraint_schema as child_schema, table_name as child, constraint_name as name, delete_rule as on_delete, update_rule as on_update
 from information_schema.referential_constraints
 
 -- name: foreign_keys
