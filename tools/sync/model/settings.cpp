@@ -85,10 +85,15 @@ table_settings read_table(section& entries, const settings& file) {
     if (other.local == out.local) entries.fail("local", out.local + " is named twice");
     // Several local tables may use one table of the chain. But at most one of them may receive,
     // none may go both ways, and the changes must not come from a log.
-    if (other.chain == out.chain
-        && ((other.receives() && out.receives()) || other.way == direction::both
-            || out.way == direction::both || file.reads_log()))
+    if (other.chain != out.chain) continue;
+    if ((other.receives() && out.receives()) || other.way == direction::both
+        || out.way == direction::both)
       entries.fail("chain", out.chain + " already goes into a table, or both ways");
+    else if (file.reads_log())
+      entries.fail(
+          "chain",
+          out.chain
+              + " has a local table already, and with capture = \"log\" it can have only one");
   }
   return out;
 }

@@ -146,8 +146,9 @@ exit_code run_order(const erase_options& options, const invocation& args) {
   if (!referrers->empty() && !options.anonymise) {
     report(make_error(errc::refused,
                       "nothing was erased, because the row is referenced. To keep it without "
-                      "its personal fields, add --anonymise. Or delete those rows first. With "
-                      "--yes, databases that have them wait for a person"));
+                      "its personal fields, add --anonymise. Or delete those rows first. "
+                      "--yes erases it all the same, but databases that have those rows then "
+                      "wait for a person"));
     return exit_code::differs;
   }
   const client::operation order{table->contract, "erase", std::move(arguments)};
