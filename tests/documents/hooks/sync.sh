@@ -1,7 +1,8 @@
 # shellcheck shell=bash
-# Hooks of SYNC.md: the servers that the reader has. They end with the shell.
+# Hooks of SYNC.md: the servers that the reader has, which end with the shell, and time that passes.
 
 before 'tally init mesh' start_postgresql
+before 'tally sync status coop.toml' under 'Check the result' wait_for_report
 before 'tally sync adopt --kafka' start_kafka
 before 'tally sync adopt --kafka' write_snapshot_of_connector
 
@@ -28,6 +29,10 @@ stop_postgresql() {
   "${as_server[@]}" "$postgres_bin/pg_ctl" stop -D "$PGHOST/data" --mode immediate > /dev/null
   rm -rf "$PGHOST"
 }
+
+# A node waits two seconds before it reports that a process has stopped, so that a restart adds no block.
+wait_for_report() { eventually hq_is_reported_as_stopped; }
+hq_is_reported_as_stopped() { grep -q '^hq/.* stopped ' <(tally status); }
 
 # A mock cluster at $BROKERS. It has the topics that the guide reads and writes, with one partition each.
 start_kafka() {
