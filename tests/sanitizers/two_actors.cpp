@@ -25,23 +25,24 @@ void wait_for(const std::atomic<int>& step, int wanted) {
 /// the two actors, even without annotations.
 void share_number(caf::actor_system& system, bool with_race) {
   std::atomic<int> step = 0;
-  const auto receiver = system.spawn<caf::detached>([&](caf::event_based_actor* self) {
-    step.store(1, std::memory_order_relaxed);
-    wait_for(step, 2);
-    return caf::behavior{[&step, self](const shared_number& number) {
+  const auto receive = [](caf::event_based_actor* self, std::atomic<int>* progress) {
+    progress->store(1, std::memory_order_relaxed);
+    wait_for(*progress, 2);
+    return caf::behavior{[progress, self](const shared_number& number) {
       ++*number;
-      step.store(3, std::memory_order_relaxed);
+      progress->store(3, std::memory_order_relaxed);
       self->quit();
     }};
-  });
-  system.spawn([&](caf::event_based_actor* self) {
+  };
+  const auto send = [&](caf::event_based_actor* self, const caf::actor& receiver) {
     wait_for(step, 1);
     const auto number = std::make_shared<int>(0);
     self->send(receiver, number);
     if (with_race) ++*number;
     step.store(2, std::memory_order_relaxed);
     wait_for(step, 3);
-  });
+  };
+  system.spawn(send, system.spawn<caf::detached>(receive, &step));
   system.await_all_actors_done();
 }
 

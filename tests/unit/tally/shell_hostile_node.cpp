@@ -326,10 +326,7 @@ BOOST_FIXTURE_TEST_CASE(the_last_bucket_of_a_histogram_has_no_upper_bound, hosti
   auto& kind = details.kinds.emplace_back();
   kind.count = 2;
   kind.buckets[3] = kind.buckets.back() = 1;
-  const auto introspector =
-      target.system().spawn([body = to_map(details)](caf::event_based_actor* self) {
-        return constant_introspector(self, body);
-      });
+  const auto introspector = target.system().spawn(constant_introspector, to_map(details));
   caf::anon_send(target.links, operators_atom::value, introspector);
   std::string text;
   {
@@ -350,10 +347,7 @@ BOOST_FIXTURE_TEST_CASE(why_says_that_it_has_left_tables_out, hostile_node) {
   ledger.block = "00";
   for (int i = 0; i < 201; ++i)
     ledger.tables.emplace_back().table = "shop.table" + std::to_string(i);
-  const auto introspector =
-      target.system().spawn([body = to_map(ledger)](caf::event_based_actor* self) {
-        return constant_introspector(self, body);
-      });
+  const auto introspector = target.system().spawn(constant_introspector, to_map(ledger));
   caf::anon_send(target.links, operators_atom::value, introspector);
   std::string text;
   {
