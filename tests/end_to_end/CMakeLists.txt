@@ -306,11 +306,13 @@ promises_test(sqlite --targets mariadb-mirror --troubles refused_value,large_tra
 promises_test(log --targets mariadb --troubles anonymising,emptied_table,locked_row,deferred_key --eraser sync --exports none)
 promises_test(kafka --seed 4 --targets postgresql-mirror --troubles erasure,refused_value,repeated_events,old_state_file --exports none)
 if(DEFINED ENV{TALLYMESH_FULL_TESTS})
+  # A seed keeps a core busy for about 16 seconds. So each source is a part of tools/test, which the label names.
   foreach(source postgresql,mariadb,sqlite log kafka)
     string(REGEX REPLACE ".*,.*" triggers name ${source})
-    foreach(first 1 101 201)
+    foreach(first RANGE 1 251 50)
       script_test(sync_seeds_${name}_${first} ${CMAKE_CURRENT_SOURCE_DIR}/sync/checker/run $<TARGET_FILE_DIR:tallyd>
-        --erasing --source ${source} --seed ${first} --count 100)
+        --erasing --source ${source} --seed ${first} --count 50)
+      set_property(TEST end_to_end_sync_seeds_${name}_${first} APPEND PROPERTY LABELS seeds_${name})
     endforeach()
   endforeach()
   script_test(sync_erasure_spares_a_row_under_an_earlier_key ${CMAKE_CURRENT_SOURCE_DIR}/sync/checker/run $<TARGET_FILE_DIR:tallyd>

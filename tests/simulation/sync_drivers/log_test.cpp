@@ -424,7 +424,7 @@ private:
 } // namespace
 
 BOOST_AUTO_TEST_CASE(a_log_keeps_its_transactions_whole) {
-  const auto [first, count] = seeds_to_run(60, 4000);
+  const auto [first, count] = seeds_to_run(60);
   situations reached;
   for (auto seed = first; seed < first + count; ++seed)
     BOOST_TEST_CONTEXT("TALLYMESH_SYNC_SEED=" << seed) { run(seed, reached).play(); }

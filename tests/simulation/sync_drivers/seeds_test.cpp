@@ -436,7 +436,7 @@ struct sqlite_with_uris {
 BOOST_TEST_GLOBAL_FIXTURE(sqlite_with_uris);
 
 BOOST_AUTO_TEST_CASE(no_seed_violates_a_rule) {
-  const auto [first, seeds] = seeds_to_run(400, 6000);
+  const auto [first, seeds] = seeds_to_run(400);
   situations reached;
   for (auto seed = first; seed < first + seeds; ++seed)
     BOOST_TEST_CONTEXT("seed " << seed) { run(seed, reached).play(); }
