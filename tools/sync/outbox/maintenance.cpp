@@ -83,6 +83,14 @@ newest_own_change(chain_view& chain, const std::string& table,
   return std::string();
 }
 
+result<std::set<std::string>> operations_in_flight(local_database& local) {
+  TALLYMESH_TRY(const auto rows, local.select("operations_in_flight"));
+  std::set<std::string> ids;
+  for (const auto& row : rows)
+    ids.emplace(row["operation_id"]);
+  return ids;
+}
+
 std::string fingerprint_text(const table_binding& binding) {
   return binding.fingerprint() + (binding.table.is_empty ? empty_mark : "");
 }
@@ -160,6 +168,10 @@ result<lost_operations> find_restore(local_database& local, chain_view& chain,
   // height, so there the age of the operation must tell.
   const auto removed_through_ms =
       known_height == 0 ? now_ms - std::min(now_ms, keep_days * day_ms) : 0;
+  // After a crash, the chain can have thousands of operations whose outcome the outbox lacks.
+  // `knows_operation` would scan all unsent entries for each of them, so we read their ids at
+  // once. Usually no operation must be checked, so we read them only for the first check.
+  std::optional<std::set<std::string>> in_flight;
   lost_operations found;
   for (const auto& binding : planned.tables) {
     const auto& table = binding.settings;
@@ -167,6 +179,10 @@ result<lost_operations> find_restore(local_database& local, chain_view& chain,
     const auto is_lost = [&](const api::row_change& change) -> result<bool> {
       const auto created_ms = created_ms_of(change.operation, state.instance);
       if (!created_ms || *created_ms <= removed_through_ms) return false;
+      if (!in_flight) {
+        TALLYMESH_TRY(in_flight, operations_in_flight(local));
+      }
+      if (in_flight->contains(change.operation)) return false;
       TALLYMESH_TRY(const bool is_known,
                     knows_operation(local, change.operation, change.height));
       return !is_known;
