@@ -306,7 +306,8 @@ promises_test(sqlite --targets mariadb-mirror --troubles refused_value,large_tra
 promises_test(log --targets mariadb --troubles anonymising,emptied_table,locked_row,deferred_key --eraser sync --exports none)
 promises_test(kafka --seed 4 --targets postgresql-mirror --troubles erasure,refused_value,repeated_events,old_state_file --exports none)
 if(DEFINED ENV{TALLYMESH_FULL_TESTS})
-  # A seed keeps a core busy for about 20 seconds. So each source is a part of tools/test, which the label names.
+  # A seed keeps a core busy for about 20 seconds, so all of them would take too long for one part of tools/test. Each
+  # source has a part of its own, which selects its tests by their label.
   foreach(source postgresql,mariadb,sqlite log kafka)
     string(REGEX REPLACE ".*,.*" triggers name ${source})
     foreach(first RANGE 1 251 50)
