@@ -129,9 +129,8 @@ function(tallymesh_test name)
   add_executable(${name} ${arg_SOURCES})
   tallymesh_test_code(${name})
   target_link_libraries(${name} PRIVATE ${arg_LINK} tallymesh_test_main)
-  # Boost.Test would catch a crash, and jump from the thread that has crashed to the stack of the main thread. With
-  # actors, the test can then hang until its time limit. The log names the last case that has begun.
-  add_test(NAME ${name} COMMAND ${name} --log_level=test_suite --color_output=no --catch_system_errors=no)
+  # After a crash, the log names the last case that has begun.
+  add_test(NAME ${name} COMMAND ${name} --log_level=test_suite --color_output=no)
   set(labels ${arg_LABEL})
   if(arg_SANITIZE)
     list(APPEND labels sanitize)
