@@ -22,16 +22,19 @@ endfunction()
 
 sanitized_mesh(mixed tests/end_to_end/mixed 600) # operations
 
-add_dependencies(tally list_codes) # the scenarios run it, and tools/test always builds tally
+add_dependencies(tally list_codes mock_kafka) # the scenarios run them, and tools/test always builds tally
 # sanitized_sync(NAME DATABASE [SCENARIO])
 function(sanitized_sync name)
   set(folder ${CMAKE_SOURCE_DIR}/tests/end_to_end/sync)
   sanitized_test(${name} ${folder}/run $<TARGET_FILE_DIR:tallyd> ${folder}/trade.lua ${ARGN})
+  # The usual deadline is for programs without a sanitizer. With one, a transaction of thousands of rows takes minutes.
+  set_tests_properties(sanitized_${name} PROPERTIES ENVIRONMENT TALLYMESH_DEADLINE_S=600)
 endfunction()
 if(DEFINED ENV{TALLYMESH_FULL_TESTS})
   foreach(database postgresql mariadb sqlite)
     foreach(part RANGE 15)
       sanitized_sync(sync_${database}_${part} ${database} ${part}/16)
+      set_tests_properties(sanitized_sync_${database}_${part} PROPERTIES LABELS sanitized_${database}) # a part of tools/test
     endforeach()
   endforeach()
 else()
@@ -45,7 +48,6 @@ endif()
 
 if(TALLYMESH_SANITIZE MATCHES address)
   sanitized_sync(sync_kafka sqlite kafka)
-  add_custom_target(sync_kafka DEPENDS mock_kafka) # tools/test builds the target with the name of a test
 endif()
 
 # Each of the long scenarios runs in one preset, the other one in the next turn, and with `tools/test --full` in both.
