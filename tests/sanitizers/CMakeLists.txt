@@ -44,10 +44,9 @@ else()
   list(GET databases ${turn} database)
   turn_among(turn 40)
   sanitized_sync(sync_in_turn ${database} ${turn}/40)
-endif()
-
-if(TALLYMESH_SANITIZE MATCHES address)
-  sanitized_sync(sync_kafka sqlite kafka)
+  if(TALLYMESH_SANITIZE MATCHES address)
+    sanitized_sync(sync_kafka sqlite kafka)
+  endif()
 endif()
 
 # Each of the long scenarios runs in one preset, the other one in the next turn, and with `tools/test --full` in both.

@@ -6,6 +6,9 @@ target_link_libraries(tallymesh_sync_model PUBLIC tallymesh_messages)
 
 tallymesh_test(simulation_sync LABEL simulation SANITIZE SOURCES seeds_test.cpp
   LINK tallymesh_sync_model tallymesh_sync_machines)
+if(TALLYMESH_SANITIZE AND DEFINED ENV{TALLYMESH_FULL_TESTS}) # all seeds take almost an hour, so they start first
+  set_tests_properties(simulation_sync PROPERTIES COST 1000 TIMEOUT 7200)
+endif()
 
 set(machines ${CMAKE_SOURCE_DIR}/tools/sync/machines)
 set(mutated ${CMAKE_CURRENT_BINARY_DIR}/machines_mutated.cpp)
