@@ -3,7 +3,7 @@
 # All files are in a temporary directory, which is removed at the end.
 
 readonly nodes=(hq coop platform service)
-readonly deadline_s=${TALLYMESH_DEADLINE_S:-120} # long, for loaded machines
+readonly deadline_s=120 # long, for loaded machines
 # shellcheck disable=SC2034
 all_scopes=write,decrypt,settle,erase # so that only contracts limit an account
 helpers=$(realpath "$(dirname "${BASH_SOURCE[0]}")")

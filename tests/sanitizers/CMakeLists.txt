@@ -27,8 +27,8 @@ add_dependencies(tally list_codes mock_kafka) # the scenarios run them, and tool
 function(sanitized_sync name)
   set(folder ${CMAKE_SOURCE_DIR}/tests/end_to_end/sync)
   sanitized_test(${name} ${folder}/run $<TARGET_FILE_DIR:tallyd> ${folder}/trade.lua ${ARGN})
-  # The usual deadline is for programs without a sanitizer. With one, a transaction of thousands of rows takes minutes.
-  set_tests_properties(sanitized_${name} PROPERTIES ENVIRONMENT TALLYMESH_DEADLINE_S=600)
+  # The factor by which a sanitizer slows down the programs. A scenario with many rows can scale its deadline by it.
+  set_tests_properties(sanitized_${name} PROPERTIES ENVIRONMENT TALLYMESH_SLOWDOWN=5)
 endfunction()
 if(DEFINED ENV{TALLYMESH_FULL_TESTS})
   foreach(database postgresql mariadb sqlite)

@@ -103,8 +103,8 @@ our_tables_lack() {
 init() { expect "$1" "$tally" sync init sync.toml --db "$("${database}_target")" --as erp "${@:2}"; }
 # init_with_trigger TABLE=TRIGGER OPTION...: consents to the trigger only where it cannot be switched off.
 init_with_trigger() { if is mariadb; then init 0 --allow-trigger "$@"; else init 0 "${@:2}"; fi; }
-# on CODE COMMAND OPTION...
-on() { expect "$1" timeout "$deadline_s" "$tally" sync "$2" "${file:-sync.toml}" "${@:3}"; }
+# on CODE COMMAND OPTION...: with run_s, the command may take that long.
+on() { expect "$1" timeout "${run_s:-$deadline_s}" "$tally" sync "$2" "${file:-sync.toml}" "${@:3}"; }
 once() { on "${1:-0}" run --once -o json; }
 # once_any: for cases in which a run may end in sync or wait for a person. Sets exit_code to 0 or 1.
 # A run that fails has no status, and shows nothing about what it leaves unchanged.

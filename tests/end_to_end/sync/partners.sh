@@ -371,7 +371,7 @@ unshared_columns_follow_a_long_shift_of_keys() {
   at_partner db 'delete from tally_undo'
   db "update items set id = id - 1 $(! is mariadb || echo order by id)"
   once
-  at_partner once
+  run_s=$((deadline_s * ${TALLYMESH_SLOWDOWN:-1})) at_partner once
   at_partner db_gives 'select min(id), max(id), count(*) from items where cost = (id + 1) % 100' '0|2399|2400'
   at_partner db_gives 'select count(*) from notes where parent = id - 1' 2400
   at_partner db_gives 'select count(*) from tally_undo' 0
